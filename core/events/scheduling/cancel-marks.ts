@@ -57,11 +57,12 @@ export function hasOffset(mark: CancelMark, { offset, topic, topicId }: Delivery
   return offset >= 0 && topic === mark.topic && topicId?.endsWith(mark.topicId ?? '') !== false;
 }
 
-export function covers(mark: CancelMark, delivery: Delivery): boolean {
+/** @param sinceMs  when it began to wait in the backlog, of which a cancel reads only a part */
+export function covers(mark: CancelMark, delivery: Delivery, sinceMs = Infinity): boolean {
   if (!isSelected(mark, delivery)) return false;
   const { partition, offset, timeMs = Infinity, event } = delivery;
   if (hasOffset(mark, delivery)) return offset < (mark.ends[partition] ?? 0);
-  return mark.redriven.includes(event.id) || (offset >= 0 && timeMs < mark.atMs);
+  return mark.redriven.includes(event.id) || (offset >= 0 ? timeMs : sinceMs) < mark.atMs;
 }
 
 /** Where processes share a pipeline, each knows only how far its own partitions are read. So each partition gets a mark. */
@@ -94,8 +95,8 @@ export class CancelMarks {
     if (marks?.size === 0) this.#byKey.delete(key);
   }
 
-  cover(delivery: Delivery): boolean {
-    for (const mark of this.#byKey.get(delivery.key)?.values() ?? []) if (covers(mark, delivery)) return true;
+  cover(delivery: Delivery, sinceMs?: number): boolean {
+    for (const mark of this.#byKey.get(delivery.key)?.values() ?? []) if (covers(mark, delivery, sinceMs)) return true;
     return false;
   }
 }

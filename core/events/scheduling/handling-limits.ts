@@ -14,6 +14,8 @@ export interface Limits {
 
 export interface HandlingLimits extends Limits {
   readonly perKey: Limits;
+  /** Absent: tenants don't take turns. See fair/rotation.ts. */
+  readonly perTenant?: Limits;
 }
 
 export const NO_LIMITS: HandlingLimits = Object.freeze({

@@ -9,6 +9,7 @@
 
 import { Fifo } from '../../kit/fifo.ts';
 import { AS_DELAYED } from '../state/record-format.ts';
+import type { Rank } from '../tenants/lane.ts';
 import { type KeyQueue, queueOf } from './key-queue.ts';
 import type { PendingEvent } from './pending-event.ts';
 
@@ -34,6 +35,7 @@ export interface ToStore {
   readonly as: number;
   /** The earliest wall time at which it can start, or 0. */
   readonly dueMs: number;
+  readonly rank?: Rank | undefined;
 }
 
 export class IndexPlan {
@@ -44,6 +46,11 @@ export class IndexPlan {
 
   get hasWork(): boolean {
     return this.policy !== 'nothing' && (this.#delayed.size > 0 || this.#wanted.size > 0);
+  }
+
+  /** Queues that wait to be stored. */
+  get wanted(): number {
+    return this.#wanted.size;
   }
 
   /** Whether some queue could be relieved. */
@@ -127,11 +134,14 @@ function takeFrom({ first, lastStored }: KeyQueue, taken: ToStore[], max: number
   }
   for (let event = lastStored === null ? first : lastStored.next; event !== null; event = event.next) {
     if (taken.length >= max) return false;
-    if (event.status !== 'revoked') taken.push(toStore(event));
+    // A `setState` keeps its first record, because from a gap it could not pass a stuck event.
+    if (event.status !== 'revoked' && (event.kind !== 'set' || event.rank === null)) taken.push(toStore(event));
   }
   return true;
 }
 
 function toStore(event: PendingEvent): ToStore {
-  return { event, as: event.attempt, dueMs: event.status === 'retrying' ? Math.round(event.dueMs) : 0 };
+  const { stored, attempt, status, dueMs } = event;
+  const rank = stored === null || stored.as === AS_DELAYED ? (event.rank ?? undefined) : stored.rank;
+  return { event, as: attempt, dueMs: status === 'retrying' ? Math.round(dueMs) : 0, rank };
 }

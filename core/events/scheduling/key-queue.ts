@@ -31,6 +31,8 @@ export class KeyQueue {
   isBlocked = false;
   /** It may have a `setState`. */
   mayHaveSet = false;
+  /** Some of its events may be only in the store: see fair/gap.ts. */
+  mayHaveGap = false;
   /** It moves to the index once its first event is finished. */
   isStoreDeferred = false;
   /** When one of its events last started, or else the queue began; elapsed time. */

@@ -14,6 +14,7 @@
 import { InvariantViolation, invariant } from '../../kit/assert.ts';
 import type { Delivery } from '../contracts.ts';
 import { deliveryIn, type StoredEvent } from '../state/record-format.ts';
+import type { Rank } from '../tenants/lane.ts';
 import type { DueItem } from './due-queue.ts';
 import type { GivenUp, Outage } from './poison.ts';
 
@@ -137,6 +138,8 @@ export class PendingEvent implements DueItem {
   joinedMs = 0;
   /** Increases along a queue. */
   sequence = 0;
+  /** Null unless tenants or priorities decide the order. */
+  rank: Rank | null = null;
   next: PendingEvent | null = null;
   /** Its `KeyQueue`, which imports this file. */
   queue: object | null = null;

@@ -7,6 +7,7 @@
  * commit. If that is refused, the later results are stale (`invalidateAfter`), and their events run again.
  *
  * Whatever waits for a time in memory is in one due queue: delayed events, timers, retries and throttled keys.
+ * Ready queues start first come, first served, unless tenants or priorities decide: see fair/fair-queues.ts.
  * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
  */
 
@@ -18,8 +19,13 @@ import { firingOf, isFiring } from '../state/key-record.ts';
 import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/record-format.ts';
 import { isSet } from '../state/set-state.ts';
 import { isOutcome } from '../tasks/task-record.ts';
+import { STAMPS_PER_MS } from '../tenants/lane.ts';
 import { CancelMarks } from './cancel-marks.ts';
 import { DueQueue } from './due-queue.ts';
+import type { Backlog } from './fair/backlog.ts';
+import { FairQueues } from './fair/fair-queues.ts';
+import { isAtGap, isBehindGap } from './fair/gap.ts';
+import type { Fairness } from './fair/ranks.ts';
 import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
 import { IndexPlan, type IndexPolicy, LONG_WAIT_MS } from './index-plan.ts';
 import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
@@ -29,11 +35,13 @@ import { PendingTimer, Timers } from './timers.ts';
 import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
 
 /** While more queues than this are ready, delayed events that are due wait in the due queue, where they are smaller. */
-export const READY_MAX = 4096;
+const READY_MAX = 4096;
 /** Due timers fill the ready list up to this length, so a new event never waits behind more of them. */
 const READY_TIMERS_MAX = 256;
 /** Timers and events from the index hold no credits. While this many of their results wait for a commit, nothing starts. */
 const COMMITTING_MAX = 4096;
+/** How many of a parked key's events in the backlog are counted. */
+const COUNTED_MAX = 10_000;
 /** A larger step between the two clocks means that the wall clock was set. */
 const CLOCK_STEP_MS = 100;
 
@@ -49,6 +57,11 @@ export interface SchedulerSettings {
   /** Whether timers fire. */
   readonly hasTimers: boolean;
   readonly index: IndexPolicy;
+  /** Null: first come, first served. It needs `backlog`. */
+  readonly fairness: Fairness | null;
+  readonly backlog: Backlog | null;
+  /** With more bytes of stored events in memory, those in the backlog stay there. */
+  readonly storedBytesMax: number;
 }
 
 const DEFAULTS: SchedulerSettings = Object.freeze({
@@ -59,7 +72,13 @@ const DEFAULTS: SchedulerSettings = Object.freeze({
   hasTimes: true,
   hasTimers: false,
   index: 'nothing',
+  fairness: null,
+  backlog: null,
+  storedBytesMax: Infinity,
 });
+
+/** For the backlog that a handler with such settings has left. */
+const BY_AGE: Fairness = { perTenant: null, priorities: false, runMax: 16, warn: () => {} };
 
 /** What a parked event blocks, and its dead letter in case it is given up. */
 export interface Poison {
@@ -101,6 +120,7 @@ export class Scheduler {
   readonly #parked = new Map<PendingEvent, Poison>();
   /** By stopped partition: how many parked events stop it, and the queues that wait for them. */
   readonly #stopped = new Map<number, { poisons: number; readonly queues: Set<KeyQueue> }>();
+  #fair: FairQueues | null = null;
   #settings = DEFAULTS;
   #limiter = new AttemptLimiter(NO_LIMITS);
   #expired: PendingEvent[] = [];
@@ -155,13 +175,24 @@ export class Scheduler {
 
   /** Queues that wait for nothing but a slot, or for the common limits. */
   get ready(): number {
-    return this.#ready.size;
+    return this.#fair?.ready ?? this.#ready.size;
+  }
+
+  /** Whether delayed events that are due should stay where they are. */
+  get isCrowded(): boolean {
+    return (this.#fair === null ? this.#ready.size : this.#fair.waiting + this.index.wanted) >= READY_MAX;
+  }
+
+  /** Null while ready queues start first come, first served. */
+  get fair(): FairQueues | null {
+    return this.#fair;
   }
 
   get parkedKeys(): readonly ParkedKey[] {
     return Array.from(this.#parked, ([event, poison]) => {
       const { key, length } = queueOf(event);
-      return { ...poison, key, partition: event.partition, waiting: length };
+      const stored = key === null ? 0 : (this.#settings.backlog?.countOf(key, COUNTED_MAX) ?? 0);
+      return { ...poison, key, partition: event.partition, waiting: length + stored };
     });
   }
 
@@ -179,7 +210,8 @@ export class Scheduler {
   waitMs({ elapsedMs, wallMs }: Moment): number | null {
     const waitMs = Math.min(
       this.#isDueHeldUp ? Infinity : (this.#due.first?.dueMs ?? Infinity) - wallMs,
-      ((this.#ready.size === 0 ? null : this.#limiter.nextMs(elapsedMs)) ?? Infinity) - elapsedMs,
+      (this.#fair?.nextMs ?? Infinity) - elapsedMs,
+      ((this.ready === 0 ? null : this.#limiter.nextMs(elapsedMs)) ?? Infinity) - elapsedMs,
     );
     return waitMs === Infinity ? null : Math.max(0, waitMs);
   }
@@ -222,6 +254,19 @@ export class Scheduler {
       this.#reschedule(queue);
     }
     if (by !== this.#settings.by) this.#regroup();
+    const { fairness, backlog } = this.#settings;
+    if (fairness !== null || this.#fair !== null) this.#useOrder(fairness ?? (backlog?.bytes ? BY_AGE : null));
+  }
+
+  /** Call it when partitions have arrived, or the store was loaded or swept. */
+  findBacklog(): void {
+    if (!this.#settings.backlog?.bytes) return this.#fair?.restart();
+    if (this.#fair === null) return this.#useOrder(BY_AGE);
+    this.#fair.restart();
+    for (const queue of this.#queues.all()) {
+      queue.mayHaveGap = queue.key !== null;
+      this.#reschedule(queue);
+    }
   }
 
   /** Takes deliveries, in the order of their offsets. */
@@ -246,7 +291,7 @@ export class Scheduler {
     for (const { partition, stored, delivery = null } of waiting) {
       const isDelayed = stored.as === AS_DELAYED;
       const event = isDelayed ? new PendingEvent(partition, delivery) : this.#revive(stored, partition);
-      this.#counts.store(event, stored);
+      this.#store(event, stored);
       if (this.#cancelIfMarked(event, now)) continue;
       if (isDelayed) {
         this.#delay(event, stored.dueMs, now);
@@ -264,6 +309,7 @@ export class Scheduler {
   /** Moves everything whose time has come. Call it before `peek`. */
   wake(now: Moment): void {
     this.#followClock(now);
+    this.#fair?.wake(now.elapsedMs);
     while (!this.#isDueHeldUp) {
       const event = this.#due.takeDue(now.wallMs);
       if (event === undefined) break;
@@ -275,10 +321,11 @@ export class Scheduler {
 
   /** The event that `takeRun` would start with; null if none may start. */
   peek(now: Moment): PendingEvent | null {
-    if (this.counts.committing - this.#counts.withCredit.committing >= COMMITTING_MAX) return null;
     for (;;) {
-      while (this.timers.hasReleased && this.#ready.size < READY_TIMERS_MAX && this.#admitTimer(now));
-      const queue = this.#ready.peek();
+      if (this.counts.committing - this.#counts.withCredit.committing >= COMMITTING_MAX) return null;
+      while (this.timers.hasReleased && this.#hasRoomForTimer && this.#admitTimer(now));
+      const queue = this.#fair === null ? this.#ready.peek() : this.#fair.peek(now);
+      if (queue === 'again') continue;
       if (queue === undefined || this.#limiter.room(this.#active, now.elapsedMs) <= 0) return null;
       if (this.#mayStart(queue, now)) return queue.cursor;
       this.#ready.shift();
@@ -296,7 +343,7 @@ export class Scheduler {
     const first = this.peek(now);
     if (first === null) return taken;
     taken.push(first);
-    this.#start(first, max, now, taken);
+    this.#start(first, this.#fair?.runOf(queueOf(first), max, now.elapsedMs) ?? max, now, taken);
     return taken;
   }
 
@@ -452,7 +499,7 @@ export class Scheduler {
     const wasQueued = (event.stored?.as ?? AS_DELAYED) !== AS_DELAYED;
     if (queue !== null && event.hasCredit) queue.credits -= 1;
     if (queue !== null && !wasQueued && stored.as !== AS_DELAYED) queue.lastStored = event;
-    this.#counts.store(event, stored);
+    this.#store(event, stored);
     event.shrink();
   }
 
@@ -468,6 +515,7 @@ export class Scheduler {
   dropPartition(partition: number): void {
     const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isInProgress;
     this.timers.dropPartition(partition);
+    this.#fair?.restart();
     for (const event of this.cancelled) if (isWaiting(event)) this.cancelled.delete(event);
     for (const { event } of this.#selectParked({ partition })) this.#unpark(event);
     for (const event of this.#due.items.filter(isWaiting)) {
@@ -524,7 +572,64 @@ export class Scheduler {
   }
 
   get #isDueHeldUp(): boolean {
-    return this.#ready.size >= READY_MAX && this.#due.first?.status === 'delayed';
+    return this.isCrowded && this.#due.first?.status === 'delayed';
+  }
+
+  get #hasRoomForTimer(): boolean {
+    return this.#fair === null ? this.#ready.size < READY_TIMERS_MAX : !this.isCrowded;
+  }
+
+  #useOrder(fairness: Fairness | null): void {
+    const { backlog, by, storedBytesMax } = this.#settings;
+    this.#ready.drain();
+    this.#fair =
+      fairness &&
+      backlog &&
+      new FairQueues(fairness, backlog, {
+        by,
+        open: (key, partition, now) => this.#queues.open(by === 'key' ? key : `partition ${partition}`, now.elapsedMs),
+        load: (queue, events, now) => this.#load(queue, events, now),
+        unload: (queue, events) => this.#unload(queue, new Set(events)),
+        store: (queue) => this.index.want(queue),
+        isStopped: (partition) => this.#stopped.has(partition),
+        isFull: () => this.storedBytes >= storedBytesMax,
+      });
+    const queues = this.#queues.all();
+    for (const event of queues.flatMap((queue) => queue.events()).sort((a, b) => a.sequence - b.sequence)) {
+      this.#rank(event, event.joinedMs + (this.#clockOffsetMs ?? 0));
+      event.shrink();
+    }
+    for (const queue of queues) this.#reschedule(Object.assign(queue, { isReady: false, mayHaveGap: false }));
+  }
+
+  #rank(event: PendingEvent, sinceMs: number): void {
+    event.rank = event.stored?.rank ?? this.#fair?.ranks.of(event, sinceMs) ?? null;
+  }
+
+  #store(event: PendingEvent, stored: StoredEvent): void {
+    this.#counts.store(event, stored);
+    if (stored.rank !== undefined && event.status !== 'revoked') this.#settings.backlog?.take(stored);
+  }
+
+  #load(queue: KeyQueue, events: readonly WaitingEvent[], now: Moment): void {
+    const { cursor } = queue;
+    const later = cursor === null ? [] : queue.removeWhere(({ sequence }) => sequence >= cursor.sequence);
+    this.restore(events, now);
+    for (const event of later) {
+      event.sequence = ++this.#sequence;
+      queue.add(event);
+      if (queue.isBlocked && event.status === 'queued') this.#counts.move(event, 'block');
+    }
+    this.#reschedule(queue);
+  }
+
+  #unload(queue: KeyQueue, events: ReadonlySet<PendingEvent>): void {
+    for (const event of queue.removeWhere((one) => events.has(one))) {
+      this.#counts.move(event, 'drop');
+      if (event instanceof PendingTimer) this.timers.onUnloaded(event);
+    }
+    if (queue.isBlocked && queue.cursor === null) this.#unblock(queue);
+    this.#reschedule(queue);
   }
 
   /** The due queue is in wall time. Retries and rates are durations, so they move along when the wall clock is set. */
@@ -554,8 +659,9 @@ export class Scheduler {
     const delivery = deliveryIn(text ?? '');
     if (isOutcome(delivery)) return this.timers.addOutcome({ ...delivery, partition });
     const { key } = delivery;
-    const event = key !== null && isFiring(delivery) ? this.timers.add({ partition, key }) : null;
-    return event === null ? new PendingEvent(partition, delivery) : Object.assign(event, { delivery });
+    if (key === null || !isFiring(delivery)) return new PendingEvent(partition, delivery);
+    const timer = this.timers.has(key) ? new PendingTimer({ partition, key }) : this.timers.add({ partition, key });
+    return Object.assign(timer, { delivery });
   }
 
   /**
@@ -599,6 +705,7 @@ export class Scheduler {
     else if (event.stored !== null && isOutcome(event.delivery)) event.kind = 'outcome';
     this.#counts.move(event, 'join');
     this.#append(queue, event, now);
+    if (this.#fair !== null) this.#rank(event, now.wallMs);
     if (queue.isBlocked) this.#counts.move(event, 'block');
     if (event.stored !== null) event.shrink();
     this.index.onJoined(queue, event);
@@ -622,7 +729,9 @@ export class Scheduler {
     const old = this.#queues.all();
     const events = old.flatMap((queue) => queue.removeWhere(({ isInProgress }) => !isInProgress));
     for (const queue of old) this.#reschedule(queue);
-    for (const event of events.sort((a, b) => a.sequence - b.sequence)) {
+    const sideOf = (event: PendingEvent): number => Number(this.#fair !== null && isBehindGap(event));
+    for (const event of events.sort((a, b) => sideOf(a) - sideOf(b) || a.sequence - b.sequence)) {
+      event.sequence = ++this.#sequence;
       const queue = this.#queues.open(this.#keyOf(event), event.joinedMs);
       queue.add(event);
       if ((event.stored?.as ?? AS_DELAYED) !== AS_DELAYED) queue.lastStored = event;
@@ -658,7 +767,8 @@ export class Scheduler {
   }
 
   #cancelIfMarked(event: PendingEvent, now: Moment): boolean {
-    if (this.marks.size === 0 || event.kind === 'timer' || !this.marks.cover(event.delivery)) return false;
+    if (this.marks.size === 0 || event.kind === 'timer') return false;
+    if (!this.marks.cover(event.delivery, (event.stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS)) return false;
     event.isCancelled = true;
     this.cancelled.add(event);
     this.#expire(event, now);
@@ -680,6 +790,8 @@ export class Scheduler {
     for (; next?.status === 'queued' && this.#isExpired(next, now); next = queue.cursor) {
       queue.remove(next);
       this.#expire(next, now);
+      // The key's next event has another rank.
+      if (this.#fair !== null) return false;
     }
     if (next?.status !== 'queued' || this.#isStopped(next)) return false;
     if (this.#limiter.roomOf(queue.key, now.elapsedMs) > 0) return true;
@@ -714,6 +826,7 @@ export class Scheduler {
     queue.movedMs = elapsedMs;
     queue.cursor = next;
     queue.active = count;
+    this.#fair?.onStarted(queue, elapsedMs);
     this.#limiter.spend(queue.key, count, elapsedMs);
   }
 
@@ -762,6 +875,7 @@ export class Scheduler {
     this.#counts.move(event, 'unpark');
     if (stopped !== undefined) stopped.poisons -= 1;
     if (stopped?.poisons === 0) this.#stopped.delete(event.partition);
+    if (stopped?.poisons === 0) this.#fair?.restart();
     for (const queue of [queueOf(event), ...(stopped?.poisons === 0 ? stopped.queues : [])]) {
       this.#unblock(queue);
       this.#reschedule(queue);
@@ -794,16 +908,17 @@ export class Scheduler {
     if (queue.mayHaveSet) this.#letSetPass(queue);
     const { cursor: next } = queue;
     if (queue.isStoreDeferred) this.index.want(queue);
+    this.#fair?.onChanged(queue);
     if (queue.active > 0) return;
     if (queue.first === null && queue.holds === 0) {
       if (this.#queues.close(queue)) this.index.forget(queue);
-      return;
+      return this.#fair?.onClosed(queue);
     }
-    if (next === null || queue.isBlocked) return;
-    if (next.status === 'parked' || (next.status === 'queued' && this.#isStopped(next))) this.#block(queue, next);
-    else if (next.status === 'queued' && queue.holds === 0 && !queue.isReady) {
+    if (queue.isBlocked) return;
+    if (next?.status === 'parked' || (next?.status === 'queued' && this.#isStopped(next))) this.#block(queue, next);
+    else if ((next?.status === 'queued' || isAtGap(queue)) && queue.holds === 0 && !queue.isReady) {
       queue.isReady = true;
-      this.#ready.push(queue);
+      (this.#fair ?? this.#ready).push(queue);
     }
   }
 }

@@ -215,6 +215,12 @@ export class Timers {
     this.#reschedule(timers);
   }
 
+  /** The timer waits in the store now, which lists the key's next one after it. */
+  onUnloaded(timer: PendingTimer): void {
+    timer.nextMs = null;
+    this.onFinished(timer);
+  }
+
   onFinished(timer: PendingTimer): void {
     if (timer.kind === 'outcome') return this.forgetOutcome(timer);
     const { key, nextPartition: partition, nextMs } = timer;

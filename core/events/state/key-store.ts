@@ -4,6 +4,7 @@
  *     k<key>                     <partition> <record>      the key's one home
  *     o<JSON key><partition>     <record>                  an older record of the key, from another partition
  *     q<partition>/<id>          a waiting event in the queue of its key
+ *     p, b, R, G, F              the same with a rank: see backlog-index.ts
  *     w<partition>/<id>          a delayed event, and x<JSON key><partition>/<id> to find it by key
  *     n<name>                    <partition> <expiresMs> <text>
  *     E<key>                     how many entries and tasks it has stored, so that a key with nothing else is listed too
@@ -22,11 +23,13 @@ import { PROBLEM_LABEL } from '../labels/labels.ts';
 import { type KeyRange, namesIn, type OrderedStore } from '../store/ordered-store.ts';
 import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, taskIn } from '../tasks/task-record.ts';
+import { BacklogIndex } from './backlog-index.ts';
 import { dueMsOf, keyRecordText, labelsOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import {
   AS_DELAYED,
   deliveryIn,
+  hasRank,
   headOf,
   isTimelineNote,
   keyInNoteName,
@@ -34,6 +37,7 @@ import {
   type Note,
   type StoreRecord,
   timelineGroupOf,
+  type WaitingEntry,
 } from './record-format.ts';
 
 /** What an entry costs beside its characters. */
@@ -58,12 +62,6 @@ export interface StoredKey {
   readonly text: string;
 }
 
-export interface WaitingEntry {
-  readonly partition: number;
-  readonly id: number;
-  readonly text: string;
-}
-
 export interface PartitionCounts {
   keys: number;
   /** Keys that have timers. */
@@ -73,6 +71,8 @@ export interface PartitionCounts {
   /** Keys with the label `problem`. */
   problems?: number;
   tasks?: TaskCounts;
+  /** Waiting events with a rank. */
+  backlog?: { events: number; bytes: number };
 }
 
 /** What is saved with the store. */
@@ -96,6 +96,7 @@ export function olderKeyOf({ key, partition }: Omit<StoredKey, 'text'>): string 
 export class KeyStore {
   readonly labels: LabelIndex;
   readonly tasks: TaskIndex;
+  readonly backlog: BacklogIndex;
   readonly counts: RecordCounts;
   /** Called for each entry that is put into an index by time, or stays there. */
   onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
@@ -105,6 +106,7 @@ export class KeyStore {
     this.#store = store;
     this.labels = new LabelIndex(store);
     this.tasks = new TaskIndex(store, (partition) => this.#countsOf(partition));
+    this.backlog = new BacklogIndex(store, (key) => this.#listTimer(this.#home(key)));
     this.counts = counts;
   }
 
@@ -172,6 +174,11 @@ export class KeyStore {
     return this.#waitingIn(`q${partition}/`, partition);
   }
 
+  /** Whether the key's timer waits in the backlog. */
+  hasFiring({ key, partition }: StoredKey): boolean {
+    return this.counts.partitions[partition]?.backlog !== undefined && this.backlog.hasFiring(key);
+  }
+
   delayed(partition: number, id: number): WaitingEntry | null {
     const text = this.#store.get(`w${partition}/${idText(id)}`);
     return text === null ? null : { partition, id, text };
@@ -194,15 +201,27 @@ export class KeyStore {
   }
 
   /**
-   * A page of the delayed events of a partition that a seek has yet to be applied to.
+   * A page of the delayed and then the ranked events of a partition that a seek has yet to be applied to.
    * @param from  '' for the first page
    * @returns also where the next page begins; null after the last
    */
   unseekedIn(partition: number, seek: number, from: string): { entries: WaitingEntry[]; next: string | null } {
     if (seek === 0 || this.#store.get(`s${partition}`) === String(seek)) return { entries: [], next: null };
+    if (from.startsWith('p')) return this.#rankedPage(partition, Number(from.slice(1)));
     const page = this.due('delayed', partition, { from, limit: PAGE });
     const entries = page.flatMap(({ name }) => this.delayed(partition, Number(name)) ?? []);
-    return { entries, next: page.length < PAGE ? null : `${page.at(-1)?.at}\0` };
+    const rest = this.counts.partitions[partition]?.backlog?.events ? 'p0' : null;
+    if (page.length === 0 && rest !== null) return this.#rankedPage(partition, 0);
+    return { entries, next: page.length < PAGE ? rest : `${page.at(-1)?.at}\0` };
+  }
+
+  #rankedPage(partition: number, fromId: number): { entries: WaitingEntry[]; next: string | null } {
+    const entries: WaitingEntry[] = [];
+    for (const place of this.backlog.placesIn(partition, fromId)) {
+      if (entries.length === PAGE) return { entries, next: `p${place.id}` };
+      entries.push({ ...place, text: this.backlog.entry(place)?.text ?? '' });
+    }
+    return { entries, next: null };
   }
 
   markSeeked(partition: number, seek: number): void {
@@ -276,11 +295,19 @@ export class KeyStore {
     const [before, after] = [dueMsOf(home?.text ?? null), dueMsOf(next?.text ?? null)];
     if (home !== null && before !== null && (before !== after || home.partition !== next?.partition))
       this.#store.set(dueKey('timer', home.partition, before, key), null);
-    if (next !== null && after !== null) this.#addDue('timer', next.partition, after, key);
+    this.#listTimer(next);
     if (home !== null) this.#countKey(home, before, -1);
     if (next !== null) this.#countKey(next, after, 1);
     this.#relabel(key, home, next);
     if (home !== null || next !== null) this.#store.set(`k${key}`, next && `${next.partition} ${next.text}`);
+  }
+
+  /** A timer whose firing waits in the backlog is not listed, or it would come due again and again. */
+  #listTimer(home: StoredKey | null): void {
+    const dueMs = dueMsOf(home?.text ?? null);
+    if (home === null || dueMs === null) return;
+    if (this.hasFiring(home)) this.#store.set(dueKey('timer', home.partition, dueMs, home.key), null);
+    else this.#addDue('timer', home.partition, dueMs, home.key);
   }
 
   #relabel(key: string, home: StoredKey | null, next: StoredKey | null): void {
@@ -297,8 +324,10 @@ export class KeyStore {
 
   #applyWaiting({ partition, id, text }: Extract<StoreRecord, { type: 'waiting' }>): void {
     const place = `${partition}/${idText(id)}`;
-    const before = this.#store.get(`w${place}`);
     const counts = this.#countsOf(partition);
+    const isNew = id >= this.counts.nextId;
+    const ranked = !isNew && counts.backlog?.events ? this.backlog.entry({ partition, id }) : null;
+    const before = isNew || ranked !== null ? null : this.#store.get(`w${place}`);
     const isDelayed = text !== null && headOf(text).as === AS_DELAYED;
     this.counts.nextId = Math.max(this.counts.nextId, id + 1);
     if (before !== null) {
@@ -308,12 +337,24 @@ export class KeyStore {
       counts.delayed -= 1;
       counts.bytes -= ENTRY_BYTES + before.length;
     }
+    if (ranked !== null) this.#applyRanked(ranked, -1);
+    if (text !== null && hasRank(text)) return this.#applyRanked({ partition, id, text }, 1);
     if (!isDelayed) return this.#store.set(`q${place}`, text);
     this.#store.set(`w${place}`, text);
     this.#store.set(`x${JSON.stringify(deliveryIn(text).key)}${place}`, '');
     this.#addDue('delayed', partition, headOf(text).dueMs, idText(id));
     counts.delayed += 1;
     counts.bytes += ENTRY_BYTES + text.length;
+  }
+
+  #applyRanked(entry: WaitingEntry, sign: 1 | -1): void {
+    const counts = this.#countsOf(entry.partition);
+    const bytes = sign * (ENTRY_BYTES + entry.text.length);
+    counts.backlog ??= { events: 0, bytes: 0 };
+    counts.backlog.events += sign;
+    counts.backlog.bytes += bytes;
+    counts.bytes += bytes;
+    this.backlog[sign > 0 ? 'add' : 'remove'](entry);
   }
 
   #applyNote({ partition, name, text, expiresMs }: Extract<StoreRecord, { type: 'note' }>): void {

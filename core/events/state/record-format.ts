@@ -7,6 +7,7 @@
  *     threadkeeper.key        k/<partition>/<key>      the key's state and timers: see key-record.ts
  *     threadkeeper.note       n/<partition>/<name>     <expiresMs>:<text>
  *
+ * Where tenants or priorities decide the order, a queued event ends with its priority and its stamp.
  * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter arrives with a negative id.
  *
  * The data is a string with its numbers first, so that a restart can keep a million records without parsing them.
@@ -15,6 +16,7 @@
 import type { Delivery } from '../contracts.ts';
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
+import type { Rank } from '../tenants/lane.ts';
 
 const WAITING = 'threadkeeper.waiting';
 const KEY = 'threadkeeper.key';
@@ -22,6 +24,10 @@ const NOTE = 'threadkeeper.note';
 
 /** `as` of a delayed event. Those in the queue of their key are stored with the number of their attempt. */
 export const AS_DELAYED = 0;
+/** What a waiting event costs in memory beside its text. */
+export const EVENT_BYTES = 200;
+/** The `seek` of a redriven event. No seek clears it, because its topic would not deliver it again. */
+export const ANY_SEEK = -1;
 
 export interface WaitingHead {
   /** Wall time before which it does not start; 0: none. */
@@ -30,6 +36,14 @@ export interface WaitingHead {
   readonly as: number;
   /** The partition's last seek when it was stored: see `Subscription.seekOf`. -1 for a redriven event. */
   readonly seek: number;
+  /** With a rank, a queued event can leave memory: see backlog-index.ts. */
+  readonly rank?: Rank | undefined;
+}
+
+export interface WaitingEntry {
+  readonly partition: number;
+  readonly id: number;
+  readonly text: string;
 }
 
 /** What the index of waiting events has of an event. */
@@ -111,12 +125,13 @@ export type StoreRecord =
     };
 
 /** @throws TypeError, RangeError for an event that JSON cannot express */
-export function waitingText({ dueMs, as, seek }: WaitingHead, { assignment: _, ...delivery }: Delivery): string {
+export function waitingText({ dueMs, as, seek, rank }: WaitingHead, { assignment: _, ...delivery }: Delivery): string {
   const record = recordJsonOf(delivery.event) ?? null;
+  if (rank !== undefined) return JSON.stringify([dueMs, as, seek, delivery, record, rank.priority, rank.stamp]);
   return JSON.stringify(record === null ? [dueMs, as, seek, delivery] : [dueMs, as, seek, delivery, record]);
 }
 
-export function headOf(text: string): WaitingHead {
+export function headOf(text: string): Omit<WaitingHead, 'rank'> {
   const first = text.indexOf(',');
   const second = text.indexOf(',', first + 1);
   return {
@@ -126,9 +141,30 @@ export function headOf(text: string): WaitingHead {
   };
 }
 
+export function hasRank(text: string): boolean {
+  return !text.endsWith('}]');
+}
+
+export function rankIn(text: string): Rank {
+  const comma = text.lastIndexOf(',');
+  return { priority: Number(text[comma - 1]), stamp: Number(text.slice(comma + 1, -1)) };
+}
+
+export function storedEventOf({ partition: home, id, text }: WaitingEntry): StoredEvent {
+  const { as, dueMs } = headOf(text);
+  const stored = { id, home, as, dueMs, text, bytes: EVENT_BYTES + text.length };
+  return hasRank(text) ? Object.assign(stored, { rank: rankIn(text) }) : stored;
+}
+
+/** Whether a seek has cleared the event: it was stored before, and is not redriven. */
+export function isCleared({ text }: WaitingEntry, seek: number): boolean {
+  const { seek: itsSeek } = headOf(text);
+  return seek !== 0 && itsSeek !== seek && itsSeek !== ANY_SEEK;
+}
+
 export function deliveryIn(text: string): Delivery {
-  const [, , , delivery, record] = JSON.parse(text);
-  return record === undefined ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };
+  const [, , , delivery, record = null] = JSON.parse(text);
+  return record === null ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };
 }
 
 export function storeEvent(record: StoreRecord, id: string): EventInit {

@@ -41,6 +41,17 @@ export function namesIn(store: OrderedStore, prefix: string, range: KeyRange): s
   return names.map((name) => name.slice(prefix.length));
 }
 
+/** All keys with a prefix that ends in an ASCII character, without that prefix. Most callers want the first, so the pages start small. */
+export function* namesFrom(store: OrderedStore, prefix: string, start = ''): Generator<string> {
+  const before = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+  for (let from = prefix + start, limit = 2; ; limit = Math.min(1024, 8 * limit)) {
+    const names = store.keys({ from, before, limit });
+    for (const name of names) yield name.slice(prefix.length);
+    if (names.length < limit) return;
+    from = `${names.at(-1)}\0`;
+  }
+}
+
 interface PageOptions {
   readonly prefix?: string | undefined;
   readonly after?: string | null | undefined;

@@ -1,10 +1,11 @@
 /**
- * What a task or a timer inherits from the event that has caused it, as attributes of events: the trace, and `taskorder`, by which
- * waiting tasks start. Its own event has them again, so they pass down a whole chain of work.
+ * What a task or a timer inherits from the event that has caused it, as attributes of events: the trace, `priority`, and `taskorder`, by
+ * which waiting tasks start. Its own event has them again, so they pass down a whole chain of work.
  */
 
 import type { Delivery } from '../contracts.ts';
 import { traceOf } from '../envelope/trace-context.ts';
+import { DEFAULT_PRIORITY, priorityIn } from '../tenants/lane.ts';
 
 export type Lineage = Readonly<Record<string, string>>;
 
@@ -21,8 +22,10 @@ export function orderText(number: number): string {
 export function lineageOf({ offset, event }: Pick<Delivery, 'offset' | 'event'>, order?: string): Lineage | undefined {
   const found = traceOf(event);
   const trace = found !== null && found.traceparent.length <= TRACE_PARENT_MAX ? found : undefined;
-  if (order === undefined) return trace;
+  const priority = priorityIn(event.priority) ?? DEFAULT_PRIORITY;
+  const common = priority === DEFAULT_PRIORITY ? trace : { ...trace, priority: String(priority) };
+  if (order === undefined) return common;
   // A producer cannot move its work to the front.
   const inherited = offset < 0 && event.redriveof === undefined ? event.taskorder : undefined;
-  return { ...trace, taskorder: typeof inherited === 'string' ? inherited : order };
+  return { ...common, taskorder: typeof inherited === 'string' ? inherited : order };
 }

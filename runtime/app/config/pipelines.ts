@@ -246,6 +246,7 @@ function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingV
     memoryMiB,
     idleMs,
     limits: limitsOf(given.limits),
+    priorities: given.priorities === true,
   };
 }
 
@@ -256,13 +257,20 @@ function handlingOf(given: HandlingValues): HandlingConfig {
     retry: complete(EVENT_RETRY_SETTINGS, given.retry),
     deadLetter: deadLetter?.topic === undefined ? null : { topic: deadLetter.topic },
     limits: NO_LIMITS,
+    priorities: false,
   };
 }
 
 type LimitValues = Written<typeof LIMIT_SETTINGS>;
 
-function limitsOf(given: LimitValues & { readonly perKey?: LimitValues } = {}): HandlingLimits {
-  return { ...limitOf(given), perKey: limitOf(given.perKey) };
+function limitsOf(
+  given: LimitValues & { readonly perKey?: LimitValues; readonly perTenant?: LimitValues } = {},
+): HandlingLimits {
+  return {
+    ...limitOf(given),
+    perKey: limitOf(given.perKey),
+    ...(given.perTenant && { perTenant: limitOf(given.perTenant) }),
+  };
 }
 
 /** The default burst is the number of events of one second. */
@@ -301,6 +309,11 @@ function* operatorProblems({ topic, operators = [], to = null, handler, handling
     yield { key: 'to', expected: 'nothing: events that pass the operators go to the handler', found: to };
   if (handling !== undefined) {
     yield { key: 'handling', expected: 'nothing: the settings in `handler` hold for the operators too', found: 'both' };
+  }
+  if ((handler.limits?.perTenant !== undefined || handler.priorities === true) && handler.order !== 'key') {
+    const expected =
+      '"key": limits.perTenant and priorities need an index of waiting events, and after operators only that order has one';
+    yield { key: 'handler.order', expected, found: '"partition"' };
   }
   const policy = handler.onPoison;
   if ((policy === 'park' || policy === 'stop') && handler.order !== 'key') {

@@ -80,7 +80,11 @@ export class Cancels {
         `${MARKS_MAX} cancels wait for events that the pipeline has not read: let it catch up first`,
       );
     intake.feed.loadDelayedOf(key, (delivery) => isSelected({ key, id }, delivery));
-    const stored = intake.hasAllPartitions ? [] : intake.store.redrivenOf(key);
+    const backlog = intake.feed.backlogOf(key);
+    const stored = [
+      ...(intake.hasAllPartitions ? [] : intake.store.redrivenOf(key)),
+      ...backlog.map(({ delivery }) => delivery),
+    ];
     const atMs = seams.clock.now();
     const unique = `${atMs}-${Math.floor(seams.random() * 2 ** 48).toString(36)}`;
     const partition = key === null ? 0 : partitionOfKey(key, Math.max(1, Object.keys(ends.ends).length));
@@ -93,14 +97,15 @@ export class Cancels {
       redriven.push(id);
     const all = intake.store.isShared ? byPartition(mark) : [mark];
     for (const one of all) marks.add(one);
+    const count = stopped.length + intake.feed.cancelBacklog(backlog);
     // The events that were waiting enter the committer's queue first.
     this.#options.onChange();
     const notice = { type: 'put', path: redrivesPath(intake.pipeline), data: unique } as const;
     const result = intake.hasAllPartitions ? {} : { znodes: [notice] };
     this.#commit(all.map(noteOf), { result, onSettled });
     const which = `${id === undefined ? 'the events' : `event ${JSON.stringify(id)}`} of key ${JSON.stringify(key)}`;
-    seams.log.warn(`cancelled ${which}: ${stopped.length} were running or waiting`);
-    return stopped.length;
+    seams.log.warn(`cancelled ${which}: ${count} were running or waiting`);
+    return count;
   }
 
   /** Cancels the events that the scheduler holds and that match. A batch that is running finishes. */
@@ -136,7 +141,10 @@ export class Cancels {
         return now.unsettled >= (hasMoved ? now.end : (ends[partition] ?? 0));
       });
     const unfinished = new Set([...scheduler.cancelled].map(({ delivery }) => delivery.key));
-    const over = scheduler.marks.all().filter((mark) => !unfinished.has(mark.key) && isPassed(mark));
+    const passed = scheduler.marks.all().filter((mark) => !unfinished.has(mark.key) && isPassed(mark));
+    const needed = new Set([...new Set(passed.map(({ key }) => key))].filter((key) => intake.feed.needsMarks(key)));
+    const over = passed.filter(({ key }) => !needed.has(key));
+    if (needed.size > 0) this.#options.onChange();
     for (const mark of over) scheduler.marks.remove(mark);
     const removals = over
       .filter(({ partition }) => owned.includes(partition))

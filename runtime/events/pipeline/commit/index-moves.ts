@@ -6,6 +6,7 @@
 
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
+import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { AS_DELAYED, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
@@ -18,7 +19,7 @@ const BYTES_MAX = 4 << 20;
 /** After a refusal, or when the index is full. */
 const AGAIN_MS = 1000;
 
-export type IndexIntake = StoreView & PartitionView & Pick<Intake, 'scheduler' | 'feed' | 'settings'>;
+export type IndexIntake = StoreView & PartitionView & Pick<Intake, 'scheduler' | 'feed' | 'settings' | 'storeBytes'>;
 
 interface IndexMovesOptions {
   readonly intake: IndexIntake;
@@ -97,11 +98,16 @@ export class IndexMoves {
       async (publishes) => {
         if (store.kind === 'durable') await writer.apply([], { publishes, settles, guards, isCurrent });
         else if (settles.length > 0) await intake.subscription.settle(settles);
-        // Before the store has them, or the feed could take a second copy.
+      },
+      // In one step with the store, so that no event is found twice, or not at all.
+      () => {
         for (const [event, { stored }] of moves) {
           scheduler.onStored(event, stored);
           feed.onStored(event, stored);
         }
+        if (scheduler.fair === null || store.kind !== 'durable') return;
+        const queues = new Set(moved.filter(({ queue }) => queue !== null).map(queueOf));
+        for (const queue of queues) scheduler.fair.unload(queue);
       },
     );
   }
@@ -112,6 +118,8 @@ export class IndexMoves {
     const moves = new Map<PendingEvent, Encoded>();
     /** Queues that end before an event that cannot be stored. */
     const cut = new Set<object | null>();
+    const { backlogMiB } = intake.settings;
+    let backlogRoom = backlogMiB * 2 ** 20 - intake.feed.backlog.bytes;
     let [bytes, kept, isFull] = [0, 0, false];
     if (wanted.length > 0) this.problem = null;
     for (const one of wanted) {
@@ -128,15 +136,22 @@ export class IndexMoves {
         continue;
       }
       bytes += encoded.stored.bytes;
-      // A delayed event takes no memory once it is on disk.
-      if (one.as !== AS_DELAYED || !store.mirror.isOnDisk) kept += encoded.stored.bytes;
-      isFull = kept > 0 && kept > storeRoom;
+      const isRanked = encoded.stored.rank !== undefined;
+      // A delayed or ranked event takes no memory once it is on disk.
+      if ((one.as !== AS_DELAYED && !isRanked) || !store.mirror.isOnDisk) kept += encoded.stored.bytes;
+      if (isRanked) backlogRoom -= encoded.stored.bytes;
+      // In memory, reading ahead leaves half of the room to state.
+      const room = one.rank === undefined || store.mirror.isOnDisk ? storeRoom : (storeRoom - intake.storeBytes) / 2;
+      isFull = (kept > 0 && kept > room) || (isRanked && backlogRoom < 0);
       if (isFull) scheduler.index.onNotStored(event, 'later');
       else moves.set(event, encoded);
     }
     if (!isFull) return moves;
     this.#againAtMs = seams.clock.elapsedMs() + AGAIN_MS;
-    this.#report('full', `waiting events and state have reached ${intake.storeLimit}`);
+    const share = scheduler.fair === null || store.mirror.isOnDisk ? '' : 'half of ';
+    if (backlogRoom < 0)
+      this.#report('backlog', `the events that it has read ahead have reached backlogMiB (${backlogMiB})`);
+    else this.#report('full', `waiting events and state have reached ${share}${intake.storeLimit}`);
     return moves;
   }
 

@@ -67,6 +67,7 @@ interface HandlerFactory {
   /** From the configuration, or else from the plugin. */
   readonly concurrency: number;
   readonly hasState: boolean;
+  readonly hasTasks: boolean;
   readonly view: KeyDeclarations['view'];
   open(context: StepContext): Promise<HandlerRunner>;
 }
@@ -272,6 +273,13 @@ async function checkHandler(
     return new SlotRunner({ ...config, ...facts, ...inline, host, log, contextsOf, startTimer });
   };
   return { name, plugin, config, ...facts, view: recipe.view, open };
+}
+
+/** Null unless `perKey.concurrent` promises more than it can do. */
+export function perKeyWarning({ config, hasTasks }: HandlerFactory): string | null {
+  const { concurrent } = config.limits.perKey;
+  if (hasTasks || concurrent === null || concurrent <= 1) return null;
+  return `limits.perKey.concurrent is ${concurrent}, but a key's events run one call at a time. For ${concurrent} at once for each customer, use keys such as "acme/job-1" and set limits.perTenant.concurrent`;
 }
 
 /** Collects the problems of a ConfigError instead of throwing it. */

@@ -15,7 +15,7 @@ import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { mainThreadLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
-import { type CheckedPipeline, checkPipelines, lostStateWarning } from './check-pipelines.ts';
+import { type CheckedPipeline, checkPipelines, lostStateWarning, perKeyWarning } from './check-pipelines.ts';
 import type { Config, TopicConfig } from './pipeline-config.ts';
 
 export interface Finding {
@@ -64,7 +64,7 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
   };
   await gather(async () => {
     const checked = await checkPipelines({ config, loader, origin, directory, seams, failed: fail });
-    findings.push(...stateInMemory(checked.pipelines, config, origin));
+    findings.push(...handlerWarnings(checked.pipelines, config, origin));
   });
   await gather(() => schemasOf({ schemas: config.schemas, directory, origin, services: null }));
   const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
@@ -79,12 +79,21 @@ export function problemFinding({ origin, key, expected, found }: ConfigProblem):
   return { level: 'error', code: 'config', origin, key, message };
 }
 
-function stateInMemory(checked: readonly CheckedPipeline[], { pipelines }: Config, origin: string): readonly Finding[] {
+function handlerWarnings(
+  checked: readonly CheckedPipeline[],
+  { pipelines }: Config,
+  origin: string,
+): readonly Finding[] {
   return checked.flatMap(({ config, handler, propagator }): Finding[] => {
-    if (handler?.hasState !== true || propagator.name !== 'memory') return [];
+    if (handler === null) return [];
     const index = pipelines.findIndex(({ name }) => name === config.name || handlerPipelineOf(name) === config.name);
-    const key = `pipelines[${index}].propagator`;
-    return [{ level: 'warning', code: 'state-in-memory', origin, key, message: lostStateWarning(config.topic) }];
+    const warn = (code: string, key: string, message: string | null): Finding[] =>
+      message === null ? [] : [{ level: 'warning', code, origin, key: `pipelines[${index}].${key}`, message }];
+    const losesState = handler.hasState && propagator.name === 'memory';
+    return [
+      ...warn('state-in-memory', 'propagator', losesState ? lostStateWarning(config.topic) : null),
+      ...warn('one-per-key', 'handler.limits.perKey.concurrent', perKeyWarning(handler)),
+    ];
   });
 }
 

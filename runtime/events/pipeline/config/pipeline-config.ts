@@ -15,6 +15,7 @@ import {
   checked,
   derived,
   type Field,
+  flag,
   json,
   list,
   number,
@@ -75,6 +76,8 @@ export const HANDLING_SETTINGS = {
   setAsideMax: whole(0, SET_ASIDE_MAX, 1000),
   /** Memory limit for events that wait behind their key, and for keys that are not on disk; at most a quarter of the heap's limit. Beyond it, events wait in their topic, and state in memory cannot grow. */
   stateMiB: whole(1, 65_536, 1024),
+  /** With `limits.perTenant` or `priorities`: size limit for the events that are read ahead into the index. Beyond it, events wait in their topic. */
+  backlogMiB: whole(1, 1_048_576, 4096),
   /** How long a shutdown waits for running handlers before it aborts their signals. */
   stopTimeoutMs: whole(0, 2 ** 31 - 1, 10_000),
 };
@@ -101,8 +104,16 @@ export const HANDLER_SETTINGS = {
   memoryMiB: whole(16, 65_536, 256),
   /** After this long without work, the handler is closed and its threads end. The next event starts them again. `null`: they stay. */
   idleMs: optional(number({ min: 1, max: 2 ** 31 - 1, whole: true })),
-  /** Concurrency and rate limits across all keys. `perKey` sets the same limits for each key. */
-  limits: derived(written({ ...LIMIT_SETTINGS, perKey: derived(written(LIMIT_SETTINGS)) })),
+  /** Concurrency and rate limits across all keys. `perKey` and `perTenant` set the same limits for each key and each tenant. With `perTenant`, even an empty one, tenants take turns. */
+  limits: derived(
+    written({
+      ...LIMIT_SETTINGS,
+      perKey: derived(written(LIMIT_SETTINGS)),
+      perTenant: derived(written(LIMIT_SETTINGS)),
+    }),
+  ),
+  /** Start events by their attribute `priority`, from 1 (first) to 5. The default priority is 3. */
+  priorities: flag(false),
   ...HANDLING_SETTINGS,
 };
 
@@ -191,6 +202,7 @@ export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>,
   readonly retry: EventRetryPolicy;
   readonly deadLetter: { readonly topic: string } | null;
   readonly limits: HandlingLimits;
+  readonly priorities: boolean;
 }
 
 type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB' | 'idleMs';

@@ -4,7 +4,9 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import type { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
+import type { DroppedEvent } from '../../../../core/events/scheduling/scheduler.ts';
+import { deliveryIn, type StoreRecord, type WaitingEvent } from '../../../../core/events/state/record-format.ts';
 import type { Commits, RecordsCommit, RecordWriter } from '../commit/commit.ts';
 import type { Executor } from '../executor/executor.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
@@ -13,6 +15,8 @@ import { removalOf } from '../state/pipeline-store.ts';
 
 /** Tombstones in one commit, unless the topic takes fewer at once. */
 const TOMBSTONES_MAX = 500;
+/** Events of the backlog in one round. */
+const BACKLOG_MAX = 20_000;
 /** Refused commits. A partition that moves causes one. */
 const REFUSALS_MAX = 10;
 
@@ -75,7 +79,9 @@ function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkPart
   const { scheduler, store, feed } = intake;
   for (const key of keys) feed.loadDelayedOf(key, () => true);
   const tombstones = store.tombstonesOf(keys, (home) => intake.partitionOf(home) !== null);
-  const { dropped, isBusy } = scheduler.dropKeys(keys);
+  const backlog = takeBacklog(keys, feed.backlog);
+  const { dropped: held, isBusy } = scheduler.dropKeys(keys);
+  const dropped = [...held, ...backlog];
   if (dropped.length > 0) {
     runner.recall();
     runner.abort(({ status }) => status === 'revoked', 'its key was erased');
@@ -95,6 +101,17 @@ function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkPart
     return { partition, settles, tombstones: [...waiting, ...own] };
   });
   return { erased, isBusy };
+}
+
+/** Takes one round of the keys' events that are only in the store, so that they never start. */
+function takeBacklog(keys: ReadonlySet<string>, backlog: Backlog): DroppedEvent[] {
+  const events: WaitingEvent[] = [];
+  for (const key of backlog.size === 0 ? [] : keys) {
+    for (const event of backlog.eventsOf(key, BACKLOG_MAX - events.length)) events.push(event);
+    if (events.length === BACKLOG_MAX) break;
+  }
+  for (const { stored } of events) backlog.take(stored);
+  return events.map((event) => ({ ...event, delivery: deliveryIn(event.stored.text ?? ''), hasCredit: false }));
 }
 
 function commitOf({ partition, settles, tombstones }: Erased, onSettled: RecordsCommit['onSettled']): RecordsCommit {

@@ -73,6 +73,7 @@ export interface SlotRunnerOptions {
   readonly hasOnFailure?: boolean;
   readonly hasTasks?: boolean;
   readonly limits: HandlingLimits;
+  readonly priorities?: boolean;
   readonly startTimer: StartTimer;
   readonly log: PluginLog;
   /** An event's values of the hook `callContext`. Absent: no plugin taps it. */
@@ -258,7 +259,9 @@ export class SlotRunner implements HandlerRunner {
 
   /** Events that so many slots handle in `AHEAD_MS`. With a rate, an event has to start when it gets its token. */
   #aheadOf(slots: number): number {
-    const { rate, perKey } = this.limits;
+    const { rate, perKey, perTenant } = this.limits;
+    // Work that a thread has in advance would go before another tenant's, and before a higher priority.
+    if (perTenant !== undefined || (this.#options.priorities === true && this.tasks === undefined)) return 0;
     if (this.#meanMs === null || this.unit === 'batch' || rate !== null || perKey.rate !== null) return 0;
     return Math.floor((slots * AHEAD_MS) / Math.max(this.#meanMs, 1e-6));
   }

@@ -53,9 +53,11 @@ interface IntakeOptions {
 }
 
 /** What the handler's settings say about its intake. */
-export interface IntakeSettings extends Pick<SchedulerSettings, 'limits' | 'by' | 'setAsideMax' | 'hasTimers'> {
+export interface IntakeSettings
+  extends Pick<SchedulerSettings, 'limits' | 'by' | 'setAsideMax' | 'hasTimers' | 'fairness'> {
   readonly inFlightMax: number;
   readonly stateMiB: number;
+  readonly backlogMiB: number;
   readonly hasTasks: boolean;
   readonly timeoutMs: number;
   /** The name by which requests address the pipeline. */
@@ -221,7 +223,14 @@ export class Intake {
     const ofKeys = store.kind === 'durable' ? 'all' : 'set-aside';
     const index = store.kind === 'none' ? 'nothing' : settings.by === 'key' ? ofKeys : 'delayed';
     this.#settings = settings;
-    this.scheduler.configure({ ...settings, topic: this.topic.name, index });
+    const storedBytesMax = Math.min(settings.stateMiB, HEAP_SHARE_MIB) * MIB;
+    this.scheduler.configure({
+      ...settings,
+      topic: this.topic.name,
+      index,
+      backlog: this.feed.backlog,
+      storedBytesMax,
+    });
     this.#reader = reader;
     // Marks may have been loaded while no sink was attached.
     if (this.scheduler.marks.size > 0) reader.onMarks();
@@ -236,6 +245,11 @@ export class Intake {
   /** Call it after `Scheduler.wake`: timers that have come due need to know where their partitions end. */
   markTimers(): void {
     if (this.scheduler.timers.behind.size > 0 && this.settings.hasTimers) this.#marks.follow();
+  }
+
+  /** With tenants or priorities, moves what waits to the index, so that the events behind it can be read. */
+  readAhead({ elapsedMs }: Moment): void {
+    this.scheduler.fair?.shelve(elapsedMs, this.#room < this.settings.inFlightMax / 2 || !this.hasRoom);
   }
 
   /** Call it after every change. */

@@ -3,17 +3,22 @@
  * it reads the next page of a partition only after the last one is removed.
  */
 
-import type { WaitingEntry } from '../../../../core/events/state/key-store.ts';
-import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import {
+  hasRank,
+  isCleared,
+  type StoreRecord,
+  type WaitingEntry,
+} from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
-import { isCleared, type PipelineStore, removalOf } from '../state/pipeline-store.ts';
+import { type PipelineStore, removalOf } from '../state/pipeline-store.ts';
 
 interface SeekSweepOptions {
   readonly store: PipelineStore;
   readonly seams: Seams;
+  readonly onSwept: () => void;
 }
 
-/** A partition whose delayed events are being checked. */
+/** A partition whose delayed and ranked events are being checked. */
 interface Sweep {
   readonly seek: number;
   /** Where its next page begins; null after the last. */
@@ -60,6 +65,10 @@ export class SeekSweep {
     };
   }
 
+  has(home: number): boolean {
+    return this.#sweeps.has(home);
+  }
+
   /** Forgets all other homes. */
   keep(isKept: (home: number) => boolean): void {
     this.#removals = this.#removals.filter(({ partition }) => isKept(partition));
@@ -98,13 +107,18 @@ export class SeekSweep {
 
   #readPage(home: number, seek: number, from: string): { removals: StoreRecord[]; next: string | null } {
     const { entries, next } = this.#options.store.mirror.read((records) => records.unseekedIn(home, seek, from));
-    const removals = entries.filter((entry) => isCleared(entry, seek)).map(({ id }) => removalOf({ id, home }));
-    for (const removal of removals) this.#delayed.add(removal);
+    const removals = entries
+      .filter((entry) => isCleared(entry, seek))
+      .map(({ id, text }) => {
+        const removal = removalOf({ id, home });
+        if (!hasRank(text)) this.#delayed.add(removal);
+        return removal;
+      });
     return { removals, next };
   }
 
   #end(home: number, seek: number): void {
-    this.#sweeps.delete(home);
+    if (this.#sweeps.delete(home)) this.#options.onSwept();
     this.#options.store.mirror.read((records) => records.markSeeked(home, seek));
   }
 }

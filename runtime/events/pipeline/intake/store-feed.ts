@@ -9,8 +9,9 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { oldEntriesIn, startsGeneration } from '../../../../core/events/entries/stored-entries.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import { PendingEvent, StatusCounts } from '../../../../core/events/scheduling/pending-event.ts';
-import { READY_MAX, type Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
 import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
 import { dueMsOf } from '../../../../core/events/state/key-record.ts';
@@ -19,17 +20,19 @@ import {
   type KeyStore,
   olderKeyOf,
   type PartitionCounts,
-  type WaitingEntry,
 } from '../../../../core/events/state/key-store.ts';
 import {
   AS_DELAYED,
   deliveryIn,
+  isCleared,
   type StoredEvent,
   type StoreRecord,
+  storedEventOf,
+  type WaitingEntry,
 } from '../../../../core/events/state/record-format.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
-import { isCleared, type PipelineStore, storedEventOf } from '../state/pipeline-store.ts';
+import type { PipelineStore } from '../state/pipeline-store.ts';
 import { SeekSweep } from './seek-sweep.ts';
 
 /** How many entries of a partition it takes at a time. It takes more timers once half of these have left. */
@@ -40,6 +43,8 @@ const TAKE_BYTES_MIN = 256 * 1024;
 const EXPIRY_STEP_MS = 10_000;
 /** In one commit. The store adds up to 19 tombstones for the pieces of each. */
 const OLD_ENTRIES_MAX = 200;
+/** A cancel reads this many of its key's events in the backlog. It drops the others when they come up. */
+const CANCEL_MAX = 1000;
 const WARNINGS_MAX = 10;
 
 interface StoreFeedOptions {
@@ -56,6 +61,7 @@ interface StoreFeedOptions {
 export class StoreFeed {
   /** Keys that were found with two states, or came from two partitions where processes share the pipeline. */
   splitKeys = 0;
+  readonly backlog: Backlog;
   readonly #options: StoreFeedOptions;
   readonly #cursors: Readonly<Record<DueKind, DueCursors>>;
   /** By home: the ids of the stored delayed events that the scheduler has. */
@@ -69,7 +75,12 @@ export class StoreFeed {
 
   constructor(options: StoreFeedOptions) {
     this.#options = options;
-    this.#sweep = new SeekSweep(options);
+    this.#sweep = new SeekSweep({ ...options, onSwept: () => options.scheduler.findBacklog() });
+    this.backlog = new Backlog({
+      ...options,
+      store: options.store.mirror,
+      isSweeping: (home) => this.#sweep.has(home),
+    });
     const cursorsOf = (kind: DueKind): DueCursors =>
       new DueCursors((home, range) =>
         options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range)),
@@ -87,7 +98,7 @@ export class StoreFeed {
   }
 
   /** The sums over this process's partitions. `delayed` counts only what the scheduler does not have. */
-  get counts(): Required<Omit<PartitionCounts, 'tasks'>> {
+  get counts(): Required<Omit<PartitionCounts, 'tasks' | 'backlog'>> {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;
     const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0 };
@@ -147,7 +158,7 @@ export class StoreFeed {
     const bytesByHome = new Map<number, number>();
     const nextMs = delayed.take(
       wallMs,
-      (home) => (scheduler.ready < READY_MAX && (room > 0 || !this.#taken.get(home)?.size) ? TAKE_MAX : 0),
+      (home) => (!scheduler.isCrowded && (room > 0 || !this.#taken.get(home)?.size) ? TAKE_MAX : 0),
       (home, { name }) => {
         const entry = this.#read((records) => records.delayed(home, Number(name)));
         if (entry === null) return;
@@ -173,7 +184,7 @@ export class StoreFeed {
     if (this.#cursors.timer.nextMs > wallMs) return;
     for (const { key } of deliveries) {
       const stored = key === null || scheduler.timers.has(key) ? null : this.#read((records) => records.key(key));
-      if (stored === null) continue;
+      if (stored === null || this.#read((records) => records.hasFiring(stored))) continue;
       const [partition, dueMs] = [partitionOf(stored.partition), dueMsOf(stored.text)];
       if (partition !== null && dueMs !== null && dueMs <= wallMs)
         scheduler.timers.set({ partition, key: stored.key }, dueMs);
@@ -185,7 +196,8 @@ export class StoreFeed {
     const first = (kind: DueKind) =>
       this.#read((records) => records.due(kind, partition, { limit: 1 })).find(({ dueMs }) => dueMs <= nowMs);
     const queued = this.#read((records) => records.queued(partition)).find((one) => storedEventOf(one).dueMs <= nowMs);
-    const [waiting, timer] = [queued?.id ?? first('delayed')?.name, first('timer')];
+    const ranked = this.#read(({ backlog }) => backlog.placesIn(partition).next().value);
+    const [waiting, timer] = [queued?.id ?? ranked?.id ?? first('delayed')?.name, first('timer')];
     const ended = this.#options.store.mirror.read(({ tasks }) =>
       tasks.timed('outcome', partition, { from: '', limit: 1 }),
     );
@@ -235,11 +247,13 @@ export class StoreFeed {
     this.#sweep.keep((home) => homes.includes(home));
     this.#expiryMs = this.#cursors.note.nextMs + EXPIRY_STEP_MS;
     this.#maySplit = true;
+    this.#options.scheduler.findBacklog();
     this.#hasOldEntries = this.#options.store.mirror.attempt(() => this.#oldEntries(1).length > 0) ?? true;
   }
 
   /** The partition's events have left the scheduler. */
   dropPartition(): void {
+    this.backlog.forgetOthers();
     for (const home of this.#taken.keys()) if (this.#options.partitionOf(home) === null) this.#taken.delete(home);
     this.#sweep.keep((home) => this.#options.partitionOf(home) !== null);
   }
@@ -257,6 +271,32 @@ export class StoreFeed {
       store.delayedOf(key, ({ text }) => matches(deliveryIn(text))),
       momentOf(seams.clock),
     );
+  }
+
+  /** Whether stored events wait that will start without an operator's help, or that a seek has cleared. */
+  get hasBacklog(): boolean {
+    const { fair } = this.#options.scheduler;
+    return fair !== null && (fair.hasBacklog || this.#sweep.waitMs() !== null);
+  }
+
+  /** Reads the key's first events in the backlog, for a cancel. */
+  backlogOf(key: string | null) {
+    const events = this.backlog.eventsOf(key, CANCEL_MAX);
+    return events.map((event) => ({ ...event, delivery: deliveryIn(event.stored.text ?? '') }));
+  }
+
+  /** Gives the scheduler those that its marks cover, and it drops them. @returns how many */
+  cancelBacklog(events: ReturnType<StoreFeed['backlogOf']>): number {
+    const { scheduler, seams } = this.#options;
+    const covered = events.filter(({ delivery }) => scheduler.marks.cover(delivery));
+    scheduler.restore(covered, momentOf(seams.clock));
+    return covered.length;
+  }
+
+  /** Whether the key's marks may still cover events in the backlog. */
+  needsMarks(key: string | null): boolean {
+    const events = this.backlogOf(key);
+    return this.cancelBacklog(events) > 0 || events.length === CANCEL_MAX;
   }
 
   /** Copies of a key's delayed events that the scheduler does not have, the earliest first. */
@@ -355,7 +395,10 @@ export class StoreFeed {
 
   #onRecord(record: StoreRecord): void {
     const { scheduler, partitionOf, seams, store } = this.#options;
-    if (record.type === 'waiting' && record.text === null) this.#taken.get(record.partition)?.delete(record.id);
+    if (record.type === 'waiting' && record.text === null) {
+      this.#taken.get(record.partition)?.delete(record.id);
+      this.backlog.release({ home: record.partition, id: record.id });
+    }
     this.#hasOldEntries ||= startsGeneration(record);
     if (record.type !== 'key') return;
     const { key, text } = record;

@@ -21,7 +21,7 @@ import { namedLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
 import type { Replies } from '../commit/committer.ts';
-import { type CheckedPipeline, lostStateWarning, makeStep } from '../config/check-pipelines.ts';
+import { type CheckedPipeline, lostStateWarning, makeStep, perKeyWarning } from '../config/check-pipelines.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from '../config/sharing.ts';
 import { DeadLetters, type LettersTopic } from '../dead-letters/dead-letters.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
@@ -41,6 +41,7 @@ import { KeyStates } from '../state/key-states.ts';
 import type { OperatorStates } from '../state/operator-states.ts';
 import { PipelineStore } from '../state/pipeline-store.ts';
 import { StateTopic } from '../state/state-topic.ts';
+import { isFair } from '../tenants/fairness.ts';
 import { type TimelineClock, TimelineWriter } from '../timeline/timeline-writer.ts';
 import { OwnTopic } from '../topics/own-topic.ts';
 import type { Topic } from '../topics/topic.ts';
@@ -339,6 +340,13 @@ async function makeSink(
       throw new PluginError(plugin, hook, cause);
     });
   }
+  if (checked.handler !== null && isFair(handling) && store.kind === 'none') {
+    const why =
+      'limits.perTenant and priorities need an index of waiting events, and so a propagator with prepare, scan and progress, such as log';
+    throw new PluginError(plugin, hook, new Error(why));
+  }
+  const warning = checked.handler && perKeyWarning(checked.handler);
+  if (warning) seams.log.warn(warning);
   const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
   const sink = new Sink({
     pipeline,

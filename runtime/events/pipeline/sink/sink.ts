@@ -42,6 +42,7 @@ import type { Intake, IntakeReader } from '../intake/intake.ts';
 import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
 import { taskCountsOf, taskStatusOf, UNDECLARED } from '../tasks/task-status.ts';
 import { Tasks } from '../tasks/tasks.ts';
+import { fairnessOf } from '../tenants/fairness.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -194,6 +195,10 @@ export class Sink implements IntakeReader {
     return this.#asideInMemory + this.intake.feed.counts.delayed;
   }
 
+  get #storedDue(): number {
+    return this.#scheduler.storedDue + this.intake.feed.backlog.size;
+  }
+
   get #asideInMemory(): number {
     const { parked, blocked, delayed } = this.#scheduler.counts;
     return parked + blocked + delayed;
@@ -246,7 +251,7 @@ export class Sink implements IntakeReader {
       parked: counts.parked + counts.blocked,
       parkedKeys: counts.parked,
       stoppedPartitions,
-      stored: stored + delayed,
+      stored: stored + delayed + feed.backlog.size,
       keys,
       timers,
       ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
@@ -310,7 +315,7 @@ export class Sink implements IntakeReader {
     }
     try {
       const lag = await intake.subscription.lag();
-      return lag === null ? null : lag + this.#scheduler.storedDue;
+      return lag === null ? null : lag + this.#storedDue;
     } catch {
       return null;
     }
@@ -319,11 +324,12 @@ export class Sink implements IntakeReader {
   /** Attaches it to the intake, and lets events flow. */
   run(): void {
     const { handler, inFlightMax, timeoutMs, hasState, runner, replies, seams } = this.#options;
-    const { setAsideMax, stateMiB } = handler;
+    const { setAsideMax, stateMiB, backlogMiB } = handler;
     const { order: by, limits } = runner;
     this.#isAttached = true;
     this.#executor.activeMs = seams.clock.elapsedMs();
-    const flow = { inFlightMax, setAsideMax, stateMiB, timeoutMs, replyTopic: replies.topic };
+    const fairness = fairnessOf(handler, runner, seams.log);
+    const flow = { inFlightMax, setAsideMax, stateMiB, backlogMiB, fairness, timeoutMs, replyTopic: replies.topic };
     const onErased = (deliveries: readonly Delivery[]): void => this.#onErased(deliveries);
     this.intake.attach(this, { ...flow, onErased, by, limits, hasTimers: hasState, hasTasks: this.tasks !== null });
     if (runner.tick !== undefined) void this.#keepTicking();
@@ -434,6 +440,7 @@ export class Sink implements IntakeReader {
     const { signal } = this.#closing;
     const isBusy = (): boolean =>
       this.inFlight > 0 ||
+      intake.feed.hasBacklog ||
       !this.#isQuiet ||
       (this.tasks?.isStopped === false && taskCountsOf(intake).open > 0) ||
       intake.loadingSinceMs !== null ||
@@ -445,7 +452,7 @@ export class Sink implements IntakeReader {
       const isAtRest = !isBusy() && intake.isStarted && intake.isAtRest;
       // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
       const lag = isAtRest ? ((await this.lag()) ?? 0) : Infinity;
-      if (lag <= this.#scheduler.creditsAside + this.#scheduler.storedDue && !isBusy()) return;
+      if (lag <= this.#scheduler.creditsAside + this.#storedDue && !isBusy()) return;
       if (isBusy() || (this.isPaused && !isAtRest)) await this.#change();
       else if (isAtRest) await seams.clock.wait(LAG_MS, signal).catch(() => {}); // closed
     }
@@ -512,6 +519,7 @@ export class Sink implements IntakeReader {
     this.tasks?.step(now, mayStart);
     if (this.#loads !== intake.loads) this.#warnOfUndeclaredTasks();
     this.#cancels.step(now.elapsedMs);
+    intake.readAhead(now);
     const isBlocked = !this.isPaused && this.#isBlocked;
     if (isBlocked) {
       const facts = { meanMs: runner.load.meanMs ?? 0, isOutage: this.#executor.outage !== null };

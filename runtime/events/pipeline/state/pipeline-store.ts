@@ -9,15 +9,17 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { tombstonesIn } from '../../../../core/events/erase/erased-records.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import { isFiring } from '../../../../core/events/state/key-record.ts';
-import type { WaitingEntry } from '../../../../core/events/state/key-store.ts';
 import {
+  ANY_SEEK,
   AS_DELAYED,
   deliveryIn,
+  EVENT_BYTES,
   headOf,
   type Note,
   type StoredEvent,
   type StoreRecord,
   storeEvent,
+  type WaitingEntry,
   type WaitingEvent,
   type WaitingHead,
   waitingText,
@@ -27,10 +29,6 @@ import type { KeyRange } from '../../../../core/events/store/ordered-store.ts';
 import { type MirrorListener, type MirrorOptions, StateMirror } from './state-mirror.ts';
 import type { StateTopic } from './state-topic.ts';
 
-/** What a waiting event costs in memory beside its text. */
-const EVENT_BYTES = 200;
-/** The `seek` of a redriven event. No seek clears it, because its topic would not deliver it again. */
-const ANY_SEEK = -1;
 const LONGEST_ID = 'x'.repeat(32);
 
 /**
@@ -130,9 +128,9 @@ export class PipelineStore {
   }
 
   /** @returns why the event cannot be stored, as a string */
-  encode({ event: { partition, stored, delivery }, as, dueMs }: ToStore, seek: number): Encoded | string {
+  encode({ event: { partition, stored, delivery }, as, dueMs, rank }: ToStore, seek: number): Encoded | string {
     const keepsId = stored !== null && stored.as !== AS_DELAYED;
-    const head = { as, dueMs, seek: delivery.offset < 0 && !isFiring(delivery) ? ANY_SEEK : seek };
+    const head = { as, dueMs, rank, seek: delivery.offset < 0 && !isFiring(delivery) ? ANY_SEEK : seek };
     this.#nextId = Math.max(this.#nextId, this.mirror.counts.nextId);
     const encoded = this.#encode(keepsId ? stored : { id: this.#nextId++, home: partition }, head, delivery);
     if (typeof encoded === 'string' || stored === null || keepsId || this.kind !== 'durable') return encoded;
@@ -158,7 +156,7 @@ export class PipelineStore {
 
   #encode({ id, home }: Pick<StoredEvent, 'id' | 'home'>, head: WaitingHead, delivery: Delivery): Encoded | string {
     const { topics, pipeline } = this.#options;
-    const { as, dueMs } = head;
+    const { as, dueMs, rank } = head;
     let text = '';
     try {
       text = waitingText(head, delivery);
@@ -169,21 +167,16 @@ export class PipelineStore {
     if (this.kind !== 'durable') return { partition: home, delivery, stored: { ...stored, text: null }, records: [] };
     const record = { type: 'waiting', partition: home, id, text } as const;
     const event = topics.complete(storeEvent(record, LONGEST_ID), `/pipelines/${pipeline}`);
-    return this.topic.own.current?.faultOf(event) ?? { partition: home, stored, records: [record] };
+    return (
+      this.topic.own.current?.faultOf(event) ?? {
+        partition: home,
+        stored: rank === undefined ? stored : { ...stored, rank },
+        records: [record],
+      }
+    );
   }
 }
 
 export function removalOf({ id, home }: Pick<StoredEvent, 'id' | 'home'>): StoreRecord {
   return { type: 'waiting', partition: home, id, text: null };
-}
-
-export function storedEventOf({ partition: home, id, text }: WaitingEntry): StoredEvent {
-  const { as, dueMs } = headOf(text);
-  return { id, home, as, dueMs, text, bytes: EVENT_BYTES + text.length };
-}
-
-/** Whether a seek has cleared the event: it was stored before, and is not redriven. */
-export function isCleared({ text }: WaitingEntry, seek: number): boolean {
-  const { seek: itsSeek } = headOf(text);
-  return seek !== 0 && itsSeek !== seek && itsSeek !== ANY_SEEK;
 }

@@ -172,8 +172,13 @@ export class StateMirror {
   /**
    * Commits records, and applies them.
    * @param write  commits a transaction with these events
+   * @param onWritten  called right before they are applied
    */
-  async commit(wanted: readonly StoreRecord[], write: (publishes: TopicEvents[]) => Promise<void>): Promise<void> {
+  async commit(
+    wanted: readonly StoreRecord[],
+    write: (publishes: TopicEvents[]) => Promise<void>,
+    onWritten?: () => void,
+  ): Promise<void> {
     const topic = await this.#options.topic?.own.create();
     if (this.#status === 'absent') await this.catchUp();
     while (this.#store.unsavedBytes > SAVE.waitAtBytes && this.isReady) await this.#save();
@@ -181,6 +186,7 @@ export class StateMirror {
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
       this.#move({ unreadId: events.at(-1)?.id ?? null });
+      onWritten?.();
       this.apply(records);
     });
     this.#commits.add(commit);

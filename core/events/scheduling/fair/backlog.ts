@@ -1,0 +1,171 @@
+/**
+ * The ranked events in the store of keys that this process runs, and which of them the scheduler has in memory: those are `taken`.
+ * A method that reads may throw, like the store, and has then changed nothing.
+ */
+
+import { type BacklogIndex, placeAt } from '../../state/backlog-index.ts';
+import { parseKeyRecord } from '../../state/key-record.ts';
+import type { KeyStore, RecordCounts } from '../../state/key-store.ts';
+import {
+  isCleared,
+  type StoredEvent,
+  storedEventOf,
+  type WaitingEntry,
+  type WaitingEvent,
+} from '../../state/record-format.ts';
+import { type Lane, tenantOf } from '../../tenants/lane.ts';
+import type { LaneEntry } from '../../tenants/lane-index.ts';
+import { TenantCounts } from '../../tenants/tenant-counts.ts';
+
+type Place = Omit<WaitingEntry, 'text'>;
+
+interface BacklogOptions {
+  readonly store: {
+    readonly counts: RecordCounts;
+    read<Result>(use: (records: KeyStore) => Result): Result;
+    attempt<Result>(step: () => Result): Result | undefined;
+  };
+  /** The loaded partition that runs the records of a home; null if another process does, or none yet. */
+  readonly partitionOf: (home: number) => number | null;
+  readonly seekOf: (partition: number) => number;
+  /** Whether the home may still have events that a seek has cleared. */
+  readonly isSweeping: (home: number) => boolean;
+}
+
+export class Backlog {
+  /** Taken events are among them. */
+  byTenant = new TenantCounts();
+  /** An event that is not taken has become the first of its key. */
+  onFirst: (entry: LaneEntry) => void = () => {};
+  readonly #options: BacklogOptions;
+  /** Their ids, by home. */
+  readonly #taken = new Map<number, Set<number>>();
+
+  constructor(options: BacklogOptions) {
+    this.#options = options;
+  }
+
+  /** Events that are only in the store. */
+  get size(): number {
+    const countOf = (home: number): number => this.#countsOf(home).events - (this.#taken.get(home)?.size ?? 0);
+    return this.#homes().reduce((sum, home) => sum + Math.max(0, countOf(home)), 0);
+  }
+
+  /** Of all its events. */
+  get bytes(): number {
+    return this.#homes().reduce((sum, home) => sum + this.#countsOf(home).bytes, 0);
+  }
+
+  /** Follows the store as it is now. @returns the lanes that have events */
+  load(): readonly Lane[] {
+    return this.#read(({ lanes }) => {
+      const found = [...lanes.counts(this.#isOwn)];
+      this.byTenant = new TenantCounts();
+      for (const { tenant, count } of found) this.byTenant.add(tenant, count);
+      lanes.onCounted = ({ tenant }, home, more) => this.#isOwn(home) && this.byTenant.add(tenant, more);
+      lanes.onAdded = (entry) => this.#isOwn(entry.home) && !this.#isTaken(placeAt(entry)) && this.onFirst(entry);
+      return found;
+    });
+  }
+
+  /** The lane's first event from a position on that is not taken. */
+  firstIn(lane: Lane, from: string, isStopped: (partition: number) => boolean): LaneEntry | null {
+    const { partitionOf, isSweeping } = this.#options;
+    const mayStart = (entry: LaneEntry): boolean => {
+      const partition = partitionOf(entry.home);
+      return partition !== null && !isStopped(partition) && !isSweeping(entry.home) && !this.#isTaken(placeAt(entry));
+    };
+    return this.#read(({ lanes }) => lanes.first(lane, from, mayStart));
+  }
+
+  /** Null if it is taken or gone. */
+  eventAt(entry: LaneEntry): WaitingEvent | null {
+    return this.#read((index) => this.#eventAt(index, placeAt(entry)));
+  }
+
+  /** The key's first events that are not taken, in order. */
+  eventsOf(key: string | null, limit: number): WaitingEvent[] {
+    if (this.#homes().length === 0) return [];
+    return this.#read((index) => this.#merge(index, index.homesOf(key), (home) => index.placesOf(key, home), limit));
+  }
+
+  /** The same for a whole partition. */
+  eventsIn(partition: number, limit: number): WaitingEvent[] {
+    const homes = this.#homes().filter((home) => this.#options.partitionOf(home) === partition);
+    return this.#read((index) => this.#merge(index, homes, (home) => index.placesIn(home), limit));
+  }
+
+  /** How many events of the key are not taken, counted up to a limit. Never throws. */
+  countOf(key: string, limit: number): number {
+    const count = (index: BacklogIndex): number => {
+      let found = 0;
+      for (const home of index.homesOf(key).filter(this.#isOwn))
+        for (const place of index.placesOf(key, home)) if (!this.#isTaken(place) && ++found === limit) return limit;
+      return found;
+    };
+    return (this.byTenant.has(tenantOf(key)) && this.#options.store.attempt(() => this.#read(count))) || 0;
+  }
+
+  /** The attribute `priority` that the key's earliest timer has inherited. Never throws. */
+  timerPriorityOf(key: string): unknown {
+    const { store } = this.#options;
+    const { timers, setBy } = parseKeyRecord(store.attempt(() => store.read((all) => all.key(key)?.text)) ?? null);
+    return setBy?.get(timers[0]?.name ?? '')?.[1]?.priority;
+  }
+
+  take({ home, id }: Pick<StoredEvent, 'home' | 'id'>): void {
+    this.#taken.set(home, (this.#taken.get(home) ?? new Set()).add(id));
+  }
+
+  /** The event has left the scheduler's memory, or the store. */
+  release({ home, id }: Pick<StoredEvent, 'home' | 'id'>): void {
+    this.#taken.get(home)?.delete(id);
+  }
+
+  /** Call it when a partition has left. */
+  forgetOthers(): void {
+    for (const home of this.#taken.keys()) if (!this.#isOwn(home)) this.#taken.delete(home);
+  }
+
+  #merge(index: BacklogIndex, homes: number[], placesOf: (home: number) => Iterable<Place>, limit: number) {
+    const pages = homes.filter(this.#isOwn).map((home) => {
+      const page: WaitingEvent[] = [];
+      for (const place of placesOf(home)) {
+        const event = this.#eventAt(index, place);
+        if (event !== null && page.push(event) === limit) break;
+      }
+      return page;
+    });
+    return pages
+      .flat()
+      .sort((a, b) => a.stored.id - b.stored.id)
+      .slice(0, limit);
+  }
+
+  #eventAt(index: BacklogIndex, place: Place): WaitingEvent | null {
+    const partition = this.#options.partitionOf(place.partition);
+    const entry = this.#isTaken(place) ? null : index.entry(place);
+    if (partition === null || entry === null || isCleared(entry, this.#options.seekOf(partition))) return null;
+    return { partition, stored: storedEventOf(entry) };
+  }
+
+  #isTaken({ partition, id }: Place): boolean {
+    return this.#taken.get(partition)?.has(id) === true;
+  }
+
+  readonly #isOwn = (home: number): boolean => this.#options.partitionOf(home) !== null;
+
+  /** Its own that have events. */
+  #homes(): number[] {
+    const homes = Object.keys(this.#options.store.counts.partitions).map(Number);
+    return homes.filter((home) => this.#countsOf(home).events > 0 && this.#isOwn(home));
+  }
+
+  #countsOf(home: number): { readonly events: number; readonly bytes: number } {
+    return this.#options.store.counts.partitions[home]?.backlog ?? { events: 0, bytes: 0 };
+  }
+
+  #read<Result>(use: (index: BacklogIndex) => Result): Result {
+    return this.#options.store.read(({ backlog }) => use(backlog));
+  }
+}

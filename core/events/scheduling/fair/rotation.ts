@@ -1,0 +1,137 @@
+/**
+ * Decides whose work starts next: the first priority, and within it the tenant that has waited longest since its last start, among
+ * those within their limits (E230). Events and tasks have one each.
+ *
+ *     open ──▶ listed ──▶ close          A lane keeps its place in the round while it is throttled or held.
+ *               ▲ ▼
+ *         throttled, held
+ */
+
+import { type Lane, PRIORITIES } from '../../tenants/lane.ts';
+import { TenantCounts } from '../../tenants/tenant-counts.ts';
+import { type DueItem, DueQueue } from '../due-queue.ts';
+import { AttemptLimiter, type Limits, NO_LIMITS } from '../handling-limits.ts';
+
+export interface OpenLane<Work> extends Lane, DueItem {
+  readonly work: Work;
+  /** The lowest goes first. */
+  place: number;
+  /** Null while it is held. */
+  list: DueQueue<OpenLane<Work>> | null;
+}
+
+export type TenantLimit = 'perTenant.concurrent' | 'perTenant.perSecond';
+
+export class Rotation<Work> {
+  readonly running = new TenantCounts();
+  readonly #concurrent: number;
+  readonly #rates: AttemptLimiter;
+  readonly #newWork: () => Work;
+  readonly #byTenant = new Map<string, OpenLane<Work>[]>();
+  readonly #listed = PRIORITIES.map(() => new DueQueue<OpenLane<Work>>());
+  readonly #throttled = new DueQueue<OpenLane<Work>>();
+  #lastPlace = 0;
+
+  constructor({ concurrent, rate }: Limits, newWork: () => Work) {
+    this.#concurrent = concurrent ?? Infinity;
+    this.#rates = new AttemptLimiter({ ...NO_LIMITS, perKey: { concurrent: null, rate } });
+    this.#newWork = newWork;
+  }
+
+  get isEmpty(): boolean {
+    return this.#byTenant.size === 0;
+  }
+
+  /** How many lanes are not known to be at a limit. */
+  get listed(): number {
+    return this.#listed.reduce((sum, { size }) => sum + size, 0);
+  }
+
+  /** The elapsed time at which `wake` has something to do. */
+  get nextMs(): number {
+    return this.#throttled.first?.dueMs ?? Infinity;
+  }
+
+  lanesOf(tenant: string): readonly OpenLane<Work>[] {
+    return this.#byTenant.get(tenant) ?? [];
+  }
+
+  lanes(): OpenLane<Work>[] {
+    return [...this.#byTenant.values()].flat();
+  }
+
+  /** The lane may have work. A new one comes last in the round. */
+  open({ tenant, priority }: Lane): OpenLane<Work> {
+    const lanes = this.lanesOf(tenant);
+    let lane = lanes.find((one) => one.priority === priority);
+    if (lane === undefined) {
+      const [work, place] = [this.#newWork(), ++this.#lastPlace];
+      lane = { tenant, priority, work, place, list: null, dueMs: 0, order: 0, heapPosition: -1 };
+      this.#byTenant.set(tenant, lanes.concat(lane));
+    }
+    if (lane.list === null) this.move(lane, lane.place);
+    return lane;
+  }
+
+  close(lane: OpenLane<Work>): void {
+    const others = this.lanesOf(lane.tenant).filter((one) => one !== lane);
+    this.hold(lane);
+    if (others.length === 0) this.#byTenant.delete(lane.tenant);
+    else this.#byTenant.set(lane.tenant, others);
+  }
+
+  /** Passes over the lane until that time, or until it is opened or its tenant is released. */
+  hold(lane: OpenLane<Work>, untilMs = Infinity): void {
+    lane.list?.remove(lane);
+    lane.list = untilMs === Infinity ? null : this.#throttled;
+    lane.list?.add(untilMs, lane);
+  }
+
+  release(tenant: string): void {
+    for (const lane of this.lanesOf(tenant)) this.move(lane, lane.place);
+  }
+
+  /** Lists the lane at a place. Default: the end of the round. */
+  move(lane: OpenLane<Work>, place = ++this.#lastPlace): void {
+    lane.list?.remove(lane);
+    lane.place = place;
+    lane.list = this.#listed[lane.priority - 1] ?? null;
+    lane.list?.add(place, lane);
+  }
+
+  wake(elapsedMs: number): void {
+    for (let lane = this.#throttled.first; lane !== undefined && lane.dueMs <= elapsedMs; lane = this.#throttled.first)
+      this.release(lane.tenant);
+  }
+
+  /** The lane that is next. It may turn out to be empty. */
+  first(elapsedMs: number): OpenLane<Work> | null {
+    for (const list of this.#listed) {
+      for (let lane = list.first; lane !== undefined; lane = list.first) {
+        const limit = this.limitOf(lane.tenant, elapsedMs);
+        if (limit === null) return lane;
+        this.hold(lane, limit === 'perTenant.perSecond' ? this.#rates.nextMsOf(lane.tenant, elapsedMs) : Infinity);
+      }
+    }
+    return null;
+  }
+
+  /** The limit that the tenant has reached, or null. */
+  limitOf(tenant: string, elapsedMs: number): TenantLimit | null {
+    if (this.running.of(tenant) >= this.#concurrent) return 'perTenant.concurrent';
+    return this.#rates.roomOf(tenant, elapsedMs) > 0 ? null : 'perTenant.perSecond';
+  }
+
+  roomOf(tenant: string, elapsedMs: number): number {
+    return Math.min(this.#concurrent - this.running.of(tenant), this.#rates.roomOf(tenant, elapsedMs));
+  }
+
+  spend(tenant: string, count: number, elapsedMs: number): void {
+    this.#rates.spend(tenant, count, elapsedMs);
+  }
+
+  addRunning(tenant: string, more: number): void {
+    this.running.add(tenant, more);
+    if (more < 0) this.release(tenant);
+  }
+}
