@@ -122,13 +122,15 @@ class World {
         this.#check(!this.#covered.has(id), `E131: ${id} starts after its cancel or erase`);
         if (kind === 'killer' && !this.#isFixed && !this.#rig.isDead) this.#onDeath();
         if (kind === 'killer' && !this.#isFixed) await this.#rig.die();
+        // At once, while the key's last result may be uncommitted.
+        const isReadRight = matchesModel(handling, handling.state?.seen ?? []).catch(() => false);
         await this.#work(clock, handling, { id, isFlaky: kind === 'flaky', isBad: kind === 'bad' });
         const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
         if (kind === 'rescued') throw new NonRetryableError('rescue me');
         if (kind === 'close') return { state: null, entries: null, labels: null };
         // A call whose result is discarded may read anything, so a mismatch counts only if it is committed.
         const state = {
-          seen: [...seen, (await matchesModel(handling, seen)) ? own : `E173: wrong read in ${own}`],
+          seen: [...seen, (await isReadRight) ? own : `E173: wrong read in ${own}`],
           armedBy,
         };
         if (kind === 'cancel') return { ...changeBy(own), state: { ...state, armedBy: null }, timers: { t: null } };
