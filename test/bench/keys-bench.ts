@@ -1,8 +1,8 @@
 /** Requests to keys with state, beside Restate and another checkout. All sides run in a network namespace with nothing but loopback. */
 
 import { resolve } from 'node:path';
+import { canIsolate, hasOnlyLoopback, rerunIsolated } from '../support/loopback-only.ts';
 import { conditions, showConditions } from './conditions.ts';
-import { canIsolate, hasOnlyLoopback, rerunIsolated } from './keys/loopback-only.ts';
 import { type Figures, scenariosFor } from './keys/scenarios.ts';
 import { checkoutSide, type KeysSide } from './keys/sides.ts';
 import type { BenchOptions } from './options.ts';

@@ -39,7 +39,8 @@ export const HELP = `npm run bench -- <name> [options]
               first write, write gap when the leader dies, memory
   client      our client over the bus and over TCP beside npm's node-zookeeper-client, on the same replica: reads and
               writes per second, watch latency
-  start       from the start of our process to its line "ready" and to the first acknowledged write
+  start       time, memory and idle wake-ups of an app, beside Restate as in keys (--only one), and with 200 pipelines (--only many);
+              an ensemble until its line "ready" and its first acknowledged write (--only ensemble)
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
@@ -65,7 +66,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2)
   --only TEXT          only rows whose name contains TEXT (handlers, keys, events: one of several, separated by |)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       keys: another built checkout, as one more side
+  --baseline DIR       start, keys: another built checkout, as one more side
   --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well

@@ -1,14 +1,38 @@
-/** From the start of our process to its line `ready`, and to the first acknowledged write: many starts, one after another. */
+/** What a start costs: of an app with one pipeline and with many, and of an ensemble until its first acknowledged write. */
 
 import { spawnSync } from 'node:child_process';
+import { canIsolate, hasOnlyLoopback, rerunIsolated } from '../support/loopback-only.ts';
+import { appStartTable } from './app-start.ts';
 import { conditions, showConditions } from './conditions.ts';
 import { firstAcknowledgedWrite } from './first-write.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';
+import { installRestate } from './rivals/restate.ts';
 import { launchThreadkeeper } from './sides/threadkeeper.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
 export async function startBench(options: BenchOptions): Promise<void> {
+  if (options.sides !== 'ours' && !hasOnlyLoopback()) {
+    if (!canIsolate())
+      process.stderr.write('Restate is left out: `unshare` and `ip` cannot create a network namespace\n');
+    else {
+      installRestate(options.directory);
+      process.exit(rerunIsolated());
+    }
+  }
+  const tables = {
+    one: () => appStartTable(options, 1),
+    many: () => appStartTable(options, options.isQuick ? 10 : 200),
+    ensemble: () => ensembleTable(options),
+  };
+  const parts = ['## Start', showConditions(conditions(options.directory))];
+  for (const [name, table] of Object.entries(tables)) if (name.includes(options.only)) parts.push(await table());
+  const text = parts.join('\n\n');
+  process.stdout.write(`${text}\n`);
+  if (options.record) recordSection('start', text);
+}
+
+async function ensembleTable(options: BenchOptions): Promise<string> {
   const taken = conditions(options.directory);
   const readyMs: number[] = [];
   const firstWriteMs: number[] = [];
@@ -25,9 +49,8 @@ export async function startBench(options: BenchOptions): Promise<void> {
     firstWriteMs.push((await firstAcknowledgedWrite(knocked)) - knocked.launchedAtMs);
     await knocked.close();
   }
-  const text = [
-    '## Start',
-    showConditions(taken),
+  writeSamples('start', { conditions: taken, emptyMs, readyMs, firstWriteMs });
+  return [
     `- ${options.repeats} starts of each kind, three durable replicas on an empty directory`,
     markdownTable([
       ['from the start of the process, ms', 'Threadkeeper'],
@@ -36,7 +59,4 @@ export async function startBench(options: BenchOptions): Promise<void> {
       ['to the first acknowledged write', showSpread(spreadOf(firstWriteMs))],
     ]),
   ].join('\n\n');
-  process.stdout.write(`${text}\n`);
-  writeSamples('start', { conditions: taken, emptyMs, readyMs, firstWriteMs });
-  if (options.record) recordSection('start', text);
 }

@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { hasOnlyLoopback } from '../keys/loopback-only.ts';
+import { hasOnlyLoopback } from '../../support/loopback-only.ts';
 import { end, type KeysServer, type KeysSide, own, post, untilUp } from '../keys/sides.ts';
 
 const [SERVER_VERSION, SDK_VERSION] = ['1.8.1', '1.17.2'];

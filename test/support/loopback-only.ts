@@ -1,4 +1,4 @@
-/** A network namespace with nothing but loopback. Restate's server contacts GitHub at each start, so it runs nowhere else. */
+/** A network namespace with nothing but loopback. Restate's server and web frameworks call home, so they run nowhere else. */
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -16,6 +16,11 @@ export function hasOnlyLoopback(): boolean {
 export function canIsolate(): boolean {
   const { status, stdout } = spawnSync('unshare', [...UNSHARE, 'grep', '-c', ':', DEVICES], { encoding: 'utf8' });
   return status === 0 && stdout.trim() === '1';
+}
+
+/** The program and the arguments that run a command in a new namespace. */
+export function isolated(...command: readonly string[]): [string, ...string[]] {
+  return ['unshare', ...UNSHARE, ...command];
 }
 
 /** Runs this process's command again in a new namespace. @returns its exit code */

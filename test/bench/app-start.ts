@@ -1,0 +1,130 @@
+/** What a program with handlers on worker threads costs at a restart, and while it is idle. */
+
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { hasOnlyLoopback } from '../support/loopback-only.ts';
+import { end, type KeysServer, own } from './keys/sides.ts';
+import type { BenchOptions } from './options.ts';
+import { cpuSeconds } from './process-cost.ts';
+import { restateSide } from './rivals/restate.ts';
+import { markdownTable, showSpread, spreadOf } from './spread.ts';
+
+interface Side {
+  readonly name: string;
+  /** Resolves after the first reply. */
+  start(): Promise<Pick<KeysServer, 'pids' | 'stop'>>;
+}
+
+const ROWS = {
+  ms: 'to the first reply, ms',
+  cpuMs: 'CPU time until then, ms',
+  rss: 'memory then, MiB (RSS)',
+  idleRss: 'memory when idle, MiB (RSS)',
+  wakeUps: 'wake-ups per second, idle',
+};
+type Sample = Partial<Record<string, number>>;
+
+/** By then, `defineApp` has ended idle threads. */
+const IDLE_AFTER_MS = 12_000;
+
+const OPEN = {
+  defineApp: 'threadkeeper.defineApp({ handlers: names.map(fileOf) })',
+  start: `await threadkeeper.start({ config: { ensemble: { clientPort: 0 }, propagator: 'log',
+    pipelines: names.map((name) => ({ name, topic: name, handler: { use: fileOf(name) } })) } })`,
+};
+
+export async function appStartTable(options: BenchOptions, pipelines: number): Promise<string> {
+  const folder = mkdtempSync(join(options.directory, 'tk-bench-start-'));
+  try {
+    const results = sidesFor(options, folder, pipelines).map((side) => ({ side, samples: [] as Sample[] }));
+    for (const { side } of results) await (await side.start()).stop();
+    for (let left = pipelines === 1 ? options.repeats : 1; left > 0; left -= 1) {
+      for (const { side, samples } of results) samples.push(await measure(side, left === 1 ? options.seconds : 0));
+    }
+    return markdownTable([
+      [
+        pipelines === 1 ? 'a restart with one pipeline' : `with ${pipelines} pipelines`,
+        ...results.map(({ side }) => side.name),
+      ],
+      ...Object.entries(ROWS).map(([figure, title]) => [
+        title,
+        ...results.map(({ samples }) => showSpread(spreadOf(samples.flatMap((sample) => sample[figure] ?? [])))),
+      ]),
+    ]);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+function sidesFor({ sides, baseline, directory }: BenchOptions, folder: string, pipelines: number): readonly Side[] {
+  const program = (name: string, checkout: string, call: keyof typeof OPEN): Side => {
+    const cwd = join(folder, call);
+    writeProject(cwd, { checkout, call, pipelines });
+    return { name, start: () => startProgram(cwd) };
+  };
+  const all: Side[] = [];
+  if (sides !== 'theirs') all.push(program('`defineApp`', resolve(import.meta.dirname, '../../..'), 'defineApp'));
+  if (baseline !== undefined) all.push(program("the baseline's `start`", resolve(baseline), 'start'));
+  // Restate has no pipelines: all its handlers are functions of one process.
+  if (sides === 'ours' || pipelines > 1 || !hasOnlyLoopback()) return all;
+  const dataDir = mkdtempSync(join(folder, 'restate-'));
+  return [
+    ...all,
+    { name: 'Restate', start: async () => (await restateSide(directory).start(dataDir, { key: 'a' }))[0] },
+  ];
+}
+
+function writeProject(cwd: string, project: { checkout: string; call: keyof typeof OPEN; pipelines: number }): void {
+  mkdirSync(join(cwd, 'node_modules'), { recursive: true });
+  symlinkSync(project.checkout, join(cwd, 'node_modules/threadkeeper'));
+  const names = Array.from({ length: project.pipelines }, (_, index) => `counter-${index}`);
+  for (const name of names) {
+    const handler = `import { defineHandler } from 'threadkeeper/plugin';
+      const handle = (_, { state = 0 }) => ({ state: state + 1, reply: state + 1 });
+      export default defineHandler({ name: '${name}', state: true, create: () => ({ handle }) });`;
+    writeFileSync(join(cwd, `${name}.mjs`), handler);
+  }
+  const main = `import * as threadkeeper from 'threadkeeper';
+    const names = ${JSON.stringify(names)}, fileOf = (name) => './' + name + '.mjs';
+    const app = ${OPEN[project.call]};
+    process.once('SIGTERM', () => app.stop().then(() => process.exit()));
+    console.log(await app.request(names[0], { type: 'add', partitionkey: 'a' }, { timeoutMs: 600000 }));`;
+  writeFileSync(join(cwd, 'main.mjs'), main);
+}
+
+async function startProgram(cwd: string): ReturnType<Side['start']> {
+  const child = spawn(process.execPath, ['main.mjs'], { cwd, stdio: ['ignore', 'pipe', 'inherit'] });
+  own(child);
+  await once(child.stdout, 'data');
+  return { pids: [child.pid ?? 0], stop: () => end(child) };
+}
+
+async function measure(side: Side, idleSeconds: number): Promise<Sample> {
+  const beganMs = performance.now();
+  const { pids, stop } = await side.start();
+  const rss = (): number => pids.reduce((sum, pid) => sum + statusOf(`/proc/${pid}`, 'VmRSS') / 1024, 0);
+  const sample: Sample = { ms: performance.now() - beganMs, cpuMs: cpuSeconds(pids) * 1000, rss: rss() };
+  if (idleSeconds > 0) {
+    await delay(IDLE_AFTER_MS);
+    const before = wakeUpsOf(pids);
+    await delay(idleSeconds * 1000);
+    sample.wakeUps =
+      [...wakeUpsOf(pids)].reduce((sum, [id, count]) => sum + count - (before.get(id) ?? 0), 0) / idleSeconds;
+    sample.idleRss = rss();
+  }
+  await stop();
+  return sample;
+}
+
+/** By thread. */
+function wakeUpsOf(pids: readonly number[]): ReadonlyMap<string, number> {
+  const threads = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`));
+  return new Map(threads.map((thread) => [thread, statusOf(thread, 'voluntary_ctxt_switches')]));
+}
+
+function statusOf(folder: string, field: string): number {
+  return Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(readFileSync(`${folder}/status`, 'latin1'))?.[1]);
+}
