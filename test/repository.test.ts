@@ -29,13 +29,14 @@ interface PackageJson {
   readonly files: readonly string[];
   readonly scripts: Readonly<Record<string, string>>;
   readonly dependencies: Readonly<Record<string, string>>;
+  readonly optionalDependencies: Readonly<Record<string, string>>;
   readonly devDependencies: Readonly<Record<string, string>>;
   readonly peerDependencies: Readonly<Record<string, string>>;
 }
 const packageJson: PackageJson = JSON.parse(read('package.json'));
 
 /** Projects of their own, which the tests in test/install install and test. */
-const PROJECTS = ['examples/shop/', 'examples/order-workflow/'];
+const PROJECTS = ['examples/next/', 'examples/shop/', 'examples/order-workflow/'];
 const projectOf = (path: string) => PROJECTS.find((project) => path.startsWith(project));
 
 /** What package.json promises beside the compiled sources of the doors. */
@@ -118,7 +119,11 @@ function findLines(path: string, text: string, patterns: readonly RegExp[]): str
 const repository = suite('repository');
 
 repository('imports run one way: core <- runtime <- cli; plugins and examples come in by the doors', () => {
-  const dependencies = [...Object.keys(packageJson.dependencies), ...Object.keys(packageJson.devDependencies)];
+  const dependencies = Object.keys({
+    ...packageJson.dependencies,
+    ...packageJson.optionalDependencies,
+    ...packageJson.devDependencies,
+  });
   const runtimeDependencies = Object.keys({ ...packageJson.dependencies, ...packageJson.peerDependencies });
   assertNone(
     [...sources.values()].flatMap(({ path, imports }) => {
@@ -255,7 +260,11 @@ repository('a unit test lies where its subject does', () => {
 if (doorsAreComplete) {
   repository('every file of the product is reached from a door', () => {
     const ofBuild = packageJson.scripts.bundle?.match(/dist\/\S+\.js/g) ?? [];
-    const reached = reachableFrom(sources, [...doorSources, ...ofBuild.map(sourceOfCompiled)]);
+    const reached = reachableFrom(sources, [
+      ...doorSources,
+      ...ofBuild.map(sourceOfCompiled),
+      'runtime/app/bundled.ts',
+    ]);
     assertNone(product.filter(({ path }) => !reached.has(path)).map(({ path }) => `nothing leads to ${path}`));
   });
 }

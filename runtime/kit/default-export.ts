@@ -12,12 +12,25 @@ export async function importDefault(url: string): Promise<unknown> {
     const module: { readonly default?: unknown } = await import(url);
     return withoutWrapper(module.default);
   } catch (error) {
-    const explained = isTypeScript(url) ? withWayOut(error) : null;
+    const explained = withAliasHint(error) ?? (isTypeScript(url) ? withWayOut(error) : null);
     if (explained !== null) throw explained;
     if (!(error instanceof SyntaxError)) throw error;
     const { withSyntaxPlace } = await import('./syntax-place.ts');
     throw await withSyntaxPlace(error, url);
   }
+}
+
+/** For `@/lib/db`, `~/db`, `$lib/db` and `#imports`, which no package can be called. */
+function withAliasHint(error: unknown): Error | null {
+  if (!(error instanceof Error)) return null;
+  const [, alias] =
+    /(?:Cannot find (?:package|module)|import specifier) ['"]((?:@\/|[~$#])[^'"]*)/.exec(error.message) ?? [];
+  if (alias === undefined) return null;
+  const hint = `${alias} looks like an import alias, and Node.js loads this file without your bundler: use a relative path, or import the plugin yourself and pass it instead of its file`;
+  return Object.assign(
+    new Error(`${error.message}; ${hint}`, { cause: error }),
+    'code' in error ? { code: error.code } : {},
+  );
 }
 
 /** @param exported  the default export of a module, or the `module.exports` of one that was compiled */

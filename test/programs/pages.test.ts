@@ -21,7 +21,8 @@ const run = promisify(execFile);
 let servers: TestEnsemble | null = null;
 t.after(() => servers?.close());
 
-const manual = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md'));
+// The code of frameworks.md runs in its frameworks: see test/platforms.
+const manual = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md') && name !== 'frameworks.md');
 const pages = ['README.md', ...manual.map((name) => `docs/${name}`)].map((path) => ({ path, page: readPage(path) }));
 
 interface Block {

@@ -103,6 +103,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { from: 'plugins/workflow/', areas: ['core/hooks/index.ts', 'plugins/workflow/'], packages: [], node: true },
   { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
+  { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
   { from: 'examples/order-workflow/', areas: ['examples/order-workflow/'], packages: 'dependencies', node: true },
   { from: 'examples/', areas: [], packages: 'dependencies', node: true },

@@ -8,6 +8,7 @@ import { join, relative, resolve, sep } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { toModuleFunction } from './module-function.ts';
 import { DIST, ORIGINALS, packLibrary, replace } from './pack-library.ts';
+import { writeTracedFiles } from './traced-files.ts';
 
 const HERE = import.meta.dirname;
 const REPLICA = join(DIST, 'runtime/ensemble/replica');
@@ -79,7 +80,7 @@ async function textOf(options: BuildOptions): Promise<string> {
   return (await build(options)).outputFiles?.[0]?.text ?? '';
 }
 
-packLibrary();
+const library = packLibrary();
 
 const options: BuildOptions = {
   absWorkingDir: DIST,
@@ -105,3 +106,4 @@ replace(
   join(REPLICA, 'replica-thread.bundled.cjs'),
   await textOf({ ...options, entryPoints: [resolve(HERE, './replica-starter.js')] }),
 );
+writeTracedFiles(library);

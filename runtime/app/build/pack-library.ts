@@ -11,6 +11,7 @@ import { type ModuleFunction, toModuleFunction } from './module-function.ts';
 export const DIST = resolve(import.meta.dirname, '../../..');
 export const ORIGINALS = join(DIST, 'modules');
 
+const ENTRY_POINTS = JSON.stringify(JSON.parse(readFileSync(join(DIST, '../package.json'), 'utf8')).exports);
 const STUB = '// A stub';
 const LOADER = 'runtime/kit/library.js';
 const PARTS_OF_LOADER = [LOADER, 'runtime/kit/code-cache.js'];
@@ -22,7 +23,13 @@ const PARSED = join(DIST, '.modules.json');
 
 type Modules = ReadonlyMap<string, ModuleFunction>;
 
-export function packLibrary(): void {
+export interface Library {
+  /** Of all modules. */
+  readonly paths: readonly string[];
+  readonly packed: Modules;
+}
+
+export function packLibrary(): Library {
   const modules = readModules();
   const packed = packable(modules);
   const index: LibraryIndex = {};
@@ -40,6 +47,7 @@ export function packLibrary(): void {
     const text = packed.has(path) ? stubOf(path, modules) : readFileSync(join(ORIGINALS, path), 'utf8');
     if (readFileSync(join(DIST, path), 'utf8') !== text) replace(join(DIST, path), text);
   }
+  return { paths: [...modules.keys()], packed };
 }
 
 /** A process that runs meanwhile reads the old file or the new one. */
@@ -47,6 +55,10 @@ export function replace(file: string, content: string | Buffer): void {
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(`${file}.${process.pid}`, content);
   renameSync(`${file}.${process.pid}`, file);
+}
+
+export function isEntryPoint(path: string): boolean {
+  return ENTRY_POINTS.includes(`"./dist/${path}"`);
 }
 
 function readModules(): Modules {
@@ -94,6 +106,7 @@ function stubOf(path: string, modules: Modules): string {
   const hasDefault = names.delete('default');
   return [
     `${STUB}. The code is in dist/modules/${path}.`,
+    ...(isEntryPoint(path) ? ["import '#packaging';"] : []),
     `import { load as $load } from './${posix.relative(posix.dirname(path), LOADER)}';`,
     `export const { ${[...names].join(', ')} } = $load('${path}');`,
     hasDefault ? `export default $load('${path}').default;\n` : '',

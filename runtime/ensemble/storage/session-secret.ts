@@ -61,7 +61,8 @@ export function readSessionSecret(path: string): SessionSecret | null {
 /** Whether other users can read it. */
 export function isSessionSecretExposed(path: string): boolean {
   const stat = fs.statSync(`${path}/${SESSION_SECRET_FILE}`, { throwIfNoEntry: false });
-  return stat !== undefined && (stat.mode & 0o077) !== 0;
+  // Windows has ACLs instead, and reports every file as open to all.
+  return process.platform !== 'win32' && stat !== undefined && (stat.mode & 0o077) !== 0;
 }
 
 function parse(text: string): SessionSecret | null {

@@ -1,0 +1,8 @@
+/** `npm run test:frameworks [NAME …]`: tries docs/frameworks.md in each framework. SvelteKit and Vitest need a recent Node.js. */
+
+import { FRAMEWORKS, tryFramework } from './frameworks.ts';
+
+const named = process.argv.slice(2);
+for (const name of named.length > 0 ? named : Object.keys(FRAMEWORKS)) {
+  console.log(`${await tryFramework(name)}\n${name} passed`);
+}
