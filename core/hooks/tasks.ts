@@ -9,7 +9,7 @@ import type { TopicRef } from './topic-definition.ts';
 export interface TaskSetting<Data = unknown> {
   /** JSON for `runTask` and `onTask`. */
   readonly data?: Data;
-  /** For each attempt, up to a day. Default: the handler's. A request has none by default. */
+  /** For each attempt, up to a day. Default: the handler's. A request can wait up to ten years, and by default for ever. */
   readonly timeoutMs?: number | undefined;
   /** Default: the handler's. */
   readonly retry?: Partial<EventRetryPolicy> | undefined;

@@ -9,6 +9,7 @@ import type { EmittedEvent, HandlerResult, LaterReply, StatefulResult } from '..
 import { type CloudEvent, type EventInit, isRecord } from '../events/envelope/envelope.ts';
 import { NonRetryableError } from '../events/results/failure.ts';
 import { isLaterReply } from '../events/results/reply.ts';
+import { propertiesOf } from '../kit/properties.ts';
 import type { FailedCall, FailureVerdict, Handler, Handling, Timer } from './steps.ts';
 import type { Task, TaskContext, TaskOutcome, TaskSettings } from './tasks.ts';
 import {
@@ -88,7 +89,11 @@ export interface TypedHandler<
   onFailure?(failed: FailedCall, handling: Handling<State> & Access): Returned<OfFailure>;
 }
 
-type Emitted<Result> = Result extends { readonly events?: infer Events } ? ItemOf<Events> : never;
+type Emitted<Result> =
+  | (Result extends { readonly events?: infer Events } ? ItemOf<Events> : never)
+  | (Result extends { readonly tasks?: infer Tasks } ? RequestOf<ValueOf<Tasks>> : never);
+type ValueOf<Tasks> = Tasks extends object ? Tasks[keyof Tasks] : never;
+type RequestOf<Setting> = Setting extends { readonly request: infer Request } ? Request : never;
 type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never;
 
 type Mismatch<One> = One extends { readonly topic: infer Topic extends TopicDefinition; readonly event: infer Event }
@@ -160,15 +165,35 @@ function withCheckedReply<Result>(result: Result, topic: TopicDefinition): Maybe
   return refusing('the reply', () => andThen(writeReply(topic, given), (reply) => ({ ...result, reply })));
 }
 
-/** Checks the events that a result emits to typed topics, and replaces each definition by its name. */
+/** Checks the events that a result emits or requests on typed topics, and replaces each definition by its name. */
 export function withTopicNames(result: unknown): Maybe<unknown> {
+  return andThen(withEventTopics(result), withRequestTopics);
+}
+
+function withRequestTopics(result: unknown): Maybe<unknown> {
+  if (!isRecord(result) || !isRecord(result.tasks)) return result;
+  const { tasks } = result;
+  const typed = Object.entries(tasks).filter(([, setting]) => isTyped(propertiesOf(setting).request));
+  if (typed.length === 0) return result;
+  const named = ([name, setting]: [string, unknown]) =>
+    andThen(withTopicName(propertiesOf(setting).request), (request) => [name, { ...propertiesOf(setting), request }]);
+  return refusing('a request', () =>
+    andThen(mapInTurn(typed, named), (all) => ({ ...result, tasks: { ...tasks, ...Object.fromEntries(all) } })),
+  );
+}
+
+function withTopicName(one: unknown): Maybe<unknown> {
+  return isTyped(one)
+    ? andThen(writeEvent(one.topic, one.event), (event) => ({ ...one, topic: one.topic.name, event }))
+    : one;
+}
+
+function withEventTopics(result: unknown): Maybe<unknown> {
   if (!isRecord(result) || !Array.isArray(result.events) || !result.events.some(isTyped)) return result;
   const emitted: readonly unknown[] = result.events;
-  const named = (one: unknown): Maybe<unknown> =>
-    isTyped(one)
-      ? andThen(writeEvent(one.topic, one.event), (event) => ({ ...one, topic: one.topic.name, event }))
-      : one;
-  return refusing('an emitted event', () => andThen(mapInTurn(emitted, named), (events) => ({ ...result, events })));
+  return refusing('an emitted event', () =>
+    andThen(mapInTurn(emitted, withTopicName), (events) => ({ ...result, events })),
+  );
 }
 
 function isTyped(emitted: unknown): emitted is Pick<EmittedEvent, 'event'> & { readonly topic: TopicDefinition } {

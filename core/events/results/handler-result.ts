@@ -118,7 +118,7 @@ function effectsIn({ znodes, events }: Readonly<Record<string, unknown>>, origin
   const result: { znodes?: ZnodeEffect[]; events?: EmittedEvent[] } = {};
   if (znodes !== undefined) result.znodes = listOf(znodes, 'znodes').map(parseEffect);
   if (events === undefined) return result;
-  const parsed = listOf(events, 'events').map(parseEmitted);
+  const parsed = listOf(events, 'events').map((one, index) => parseEmitted(one, `events[${index}]`));
   const copies = clone(parsed);
   // The clone of a large event has lost its record.
   unpackRecords(copies, packRecords(parsed));
@@ -176,8 +176,7 @@ function parseCombination(value: unknown, at: string): Combination {
   }
 }
 
-function parseEmitted(value: unknown, index: number): EmittedEvent {
-  const at = `events[${index}]`;
+export function parseEmitted(value: unknown, at: string): EmittedEvent {
   const { topic, event, idFrom } = recordOf(value, at);
   if (typeof topic !== 'string' || topic === '') throw new TypeError(`${at}.topic: expected the name of a topic`);
   const given = recordOf(event, `${at}.event`);

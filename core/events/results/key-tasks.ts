@@ -16,7 +16,9 @@ export interface KeyTask {
   /** The number of its current, next or last attempt. */
   readonly attempt: number;
   readonly data?: unknown;
-  /** When its attempt started, its backoff ends, or it ended, in milliseconds since 1970. */
+  /** For a request: where it went. */
+  readonly request?: { readonly topic: string; readonly key: string | null };
+  /** When its attempt started, its backoff ends, its request times out, or it ended, in milliseconds since 1970. */
   readonly atMs?: number;
   /** The message of its last failure. */
   readonly failure?: string;
@@ -66,7 +68,7 @@ export function taskPageOf(
 }
 
 function shown(
-  { name, id, status, attempt, data, dueMs, failure, isAborted }: StoredTask,
+  { name, id, status, attempt, data, dueMs, failure, isAborted, request }: StoredTask,
   startedMs?: number,
 ): KeyTask {
   const open = startedMs === undefined ? 'waiting' : 'running';
@@ -77,6 +79,7 @@ function shown(
     status: ({ blocked: 'waiting', ready: open, ended: 'ended', dead: 'dead-letter' } as const)[status],
     attempt,
     ...(data !== '' && { data: valueIn(data) }),
+    ...(request && { request: { topic: request.topic, key: request.key } }),
     ...(atMs > 0 && { atMs }),
     ...(failure !== undefined && { failure }),
     ...(isAborted && isOpen({ status }) && { isAborted }),
@@ -89,5 +92,5 @@ function settingOf(task: StoredTask, value: string): object {
   const end = isOpen(task) ? null : endIn(value);
   const content = end === null ? valueIn(value) : end.type === 'done' ? valueIn(end.result) : end.error;
   const progress = { id, attempt, dueMs, isAborted, isUncertain, end: end?.type, value: content };
-  return { data: valueIn(data), timeoutMs, retry, progress };
+  return { data: valueIn(data), timeoutMs, retry, request: task.request, progress };
 }

@@ -30,7 +30,7 @@ export const FINGERPRINT_LENGTH = 22;
 /** Ends the `replyid` of a request whose duplicates must have the same data. */
 const DIGEST = /#([\w-]{22})$/;
 const SHARED_ID_MAX = 200;
-const ID_MAX = SHARED_ID_MAX + 1 + FINGERPRINT_LENGTH;
+export const ID_MAX = SHARED_ID_MAX + 1 + FINGERPRINT_LENGTH;
 const REPLY_EVENT = 'threadkeeper.reply';
 /** Tells the addresses from `replyLater` from a `to` that an older handler returns by chance. */
 const ADDRESS = 'threadkeeper-reply:';
@@ -50,6 +50,21 @@ const REFUSALS = [
 ] as const;
 /** Why a request will never get a value. */
 export type RefusalReason = (typeof REFUSALS)[number];
+
+const REFUSED = {
+  'dead-letter': 'became a dead letter',
+  skipped: 'was skipped',
+  expired: 'was not handled in time',
+  filtered: 'did not reach the handler',
+  duplicate: 'is a duplicate',
+  failed: 'failed',
+  cancelled: 'was cancelled',
+  conflict: 'was refused',
+} as const;
+
+export function refusalMessage(pipeline: string, { reason, message }: NonNullable<Reply['error']>): string {
+  return `the request to ${pipeline} ${REFUSED[reason]}: ${message}`;
+}
 
 export interface Reply {
   readonly id: string;

@@ -16,10 +16,18 @@ const DATA_MAX = 200 * 1024;
 const CAUSES_MAX = 5;
 const ERROR_TEXT_MAX = 4000;
 
-const NAMES = ['data', 'timeoutMs', 'retry'];
+const NAMES = ['data', 'timeoutMs', 'retry', 'request'];
 const OPTIONS = written({
   timeoutMs: number({ min: 1, max: 86_400_000, otherwise: 1 }),
   retry: written({ ...RETRY_SETTINGS, unavailableMs: number({ min: 0, whole: true, otherwise: 0 }) }),
+});
+const REQUEST_OPTIONS = written({ timeoutMs: number({ min: 1, max: 3650 * 86_400_000, otherwise: 1 }) });
+const SENT_REQUEST = object({
+  caller: textLike({ expected: "a pipeline's name", pattern: /^.{1,256}$/ }),
+  pipeline: textLike({ expected: "a pipeline's name", pattern: /^.{1,256}$/ }),
+  topic: textLike({ expected: "a topic's name", pattern: /^.{1,256}$/ }),
+  key: optional(textLike({ expected: 'a key', pattern: /^.{0,4096}$/s })),
+  sentMs: number({ min: 0, whole: true, otherwise: 0 }),
 });
 const PROGRESS = object({
   id: textLike({ expected: "a task's id", pattern: /^[\w-]{1,128}$/ }),
@@ -30,7 +38,8 @@ const PROGRESS = object({
   end: optional(oneOf(['done', 'failed', 'cancelled'])),
 });
 
-type Identify = (name: string) => Pick<NewTask, 'id' | 'lineage' | 'order'>;
+/** It checks the `request` of a setting. */
+type Identify = (name: string, request: unknown) => Pick<NewTask, 'id' | 'lineage' | 'order' | 'unsent'>;
 
 /** @param from  only `setState` takes the settings of an export @throws NonRetryableError that names the task */
 export function taskChangesOf(
@@ -52,10 +61,11 @@ export function taskChangesOf(
     if (setting === null) return { name, task: null };
     if (!isRecord(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     const { progress, ...rest } = setting;
-    const task = { ...parseSetting(at, from === 'setState' ? rest : setting), ...identify(name) };
-    return progress === undefined
-      ? { name, task }
-      : { name, task, imported: parseProgress(`${at}.progress`, progress) };
+    const parsed = parseSetting(at, from === 'setState' ? rest : setting);
+    if (progress === undefined) return { name, task: { ...parsed, ...identify(name, rest.request) } };
+    const sent = rest.request !== undefined && { request: read(SENT_REQUEST, rest.request, `${at}.request`) };
+    const task = { ...parsed, ...sent, ...identify(name, undefined) };
+    return { name, task, imported: parseProgress(`${at}.progress`, progress) };
   });
 }
 
@@ -65,8 +75,12 @@ function parseSetting(
 ): Pick<NewTask, 'data' | 'timeoutMs' | 'retry'> {
   const unknown = Object.keys(setting).find((name) => !NAMES.includes(name) && setting[name] !== undefined);
   if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
-  const { data, timeoutMs, retry = {} } = setting;
-  return { ...read(OPTIONS, { timeoutMs, retry }, at), data: taskValueText(data, `${at}.data`, DATA_MAX) };
+  const { data, timeoutMs, retry = {}, request } = setting;
+  if (request !== undefined && setting.retry !== undefined)
+    throw new NonRetryableError(`${at}.retry: a request is sent once, and the pipeline that replies retries its event`);
+  const options =
+    request === undefined ? read(OPTIONS, { timeoutMs, retry }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
+  return { ...options, data: taskValueText(data, `${at}.data`, DATA_MAX) };
 }
 
 function parseProgress(at: string, progress: unknown): NonNullable<TaskChange['imported']> {

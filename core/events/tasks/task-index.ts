@@ -3,13 +3,14 @@
  *
  *     J<partition>/<rank><ref>            ready tasks, in the order in which they start
  *     Y<JSON key>/<rank><ref>             the same by key, with the partition as value
- *     B<partition>/<time><order><ref>     `wake`: tasks in a backoff, and aborted ones
+ *     B<partition>/<time><order><ref>     `wake`: tasks in a backoff, aborted ones, and requests with a timeout
+ *     Q<task id>                          the ref of an open request
  *     O<partition>/<time><order><ref>     `outcome`: tasks that have ended
  */
 
 import type { OrderedStore } from '../store/ordered-store.ts';
 import { ORDER_DIGITS, orderText } from './lineage.ts';
-import { namesIn, type StoredTask } from './task-record.ts';
+import { isOpen, namesIn, type StoredTask } from './task-record.ts';
 
 export interface ReadyEntry extends Pick<StoredTask, 'ref' | 'key' | 'home'> {
   /** Its position. Those of different partitions can be compared. */
@@ -17,8 +18,10 @@ export interface ReadyEntry extends Pick<StoredTask, 'ref' | 'key' | 'home'> {
 }
 
 export interface TaskCounts {
-  /** Tasks that run or wait. */
+  /** Tasks that run or wait, without requests. */
   open: number;
+  /** Open requests, by the pipeline that replies. */
+  requests?: readonly (readonly [pipeline: string, count: number])[];
   /** Outcomes that wait for `onTask`, and those in dead letters. */
   ended: number;
   dead: number;
@@ -80,6 +83,17 @@ export class TaskIndex {
     }));
   }
 
+  /** Null unless it is an open request. */
+  refOfRequest(taskId: string): string | null {
+    return this.#store.get(`Q${taskId}`);
+  }
+
+  /** The open requests of all partitions, by task id. */
+  requestsAfter(taskId: string, limit: number): Pick<StoredTask, 'id' | 'ref'>[] {
+    const names = this.#store.keys({ from: `Q${taskId}\0`, before: 'R', limit });
+    return names.map((name) => ({ id: name.slice(1), ref: this.#store.get(name) ?? '' }));
+  }
+
   /** The task's backoff is over. This needs no commit: after a rebuild it happens again. */
   wake(task: StoredTask): void {
     this.#setReady(task, String(task.home));
@@ -88,17 +102,20 @@ export class TaskIndex {
 
   add(task: StoredTask): void {
     this.#count(task, 1);
+    if (task.request && isOpen(task)) this.#store.set(`Q${task.id}`, task.ref);
     if (timedEntryOf(task) !== null) this.#setTimed(task, '');
     else if (task.status === 'ready') this.#setReady(task, String(task.home));
   }
 
   remove(task: StoredTask): void {
     this.#count(task, -1);
+    if (task.request && isOpen(task)) this.#store.set(`Q${task.id}`, null);
     this.#setTimed(task, null);
     if (task.status === 'ready') this.#setReady(task, null);
   }
 
   #setReady(task: StoredTask, value: string | null): void {
+    if (task.request !== undefined) return;
     const { at } = readyEntryOf(task);
     this.#store.set(`J${task.home}/${at}`, value);
     this.#store.set(`Y${JSON.stringify(task.key)}/${at}`, value);
@@ -109,10 +126,16 @@ export class TaskIndex {
     if (entry !== null) this.#store.set(`${PREFIXES[entry.kind]}${task.home}/${entry.at}`, value);
   }
 
-  #count({ home, status }: StoredTask, sign: 1 | -1): void {
+  #count({ home, status, request }: StoredTask, sign: 1 | -1): void {
     const counts = this.#countsOf(home);
     counts.tasks ??= { open: 0, ended: 0, dead: 0 };
-    counts.tasks[status === 'ended' || status === 'dead' ? status : 'open'] += sign;
+    if (status === 'ended' || status === 'dead') counts.tasks[status] += sign;
+    else if (request === undefined) counts.tasks.open += sign;
+    else {
+      const requests = new Map(counts.tasks.requests);
+      requests.set(request.pipeline, (requests.get(request.pipeline) ?? 0) + sign);
+      counts.tasks.requests = [...requests].filter(([, count]) => count > 0);
+    }
   }
 
   #positions(stem: string, from: string, limit: number): string[] {

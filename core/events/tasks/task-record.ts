@@ -31,6 +31,21 @@ export interface NewTask {
   readonly lineage: Lineage;
   /** Orders the tasks of one lineage. */
   readonly order: string;
+  /** A request on its way to the commit: which of the result's events it is, and the `pipeline` of its setting. */
+  readonly unsent?: { readonly eventIndex: number; readonly pipeline: string | undefined };
+  /** Set for a request. It never runs, and its `dueMs` is when it times out. */
+  readonly request?: SentRequest;
+}
+
+export interface SentRequest {
+  /** Stored names: of the task's own pipeline, and of the one that replies. */
+  readonly caller: string;
+  readonly pipeline: string;
+  /** Of its event. */
+  readonly topic: string;
+  readonly key: string | null;
+  /** In wall time. */
+  readonly sentMs: number;
 }
 
 /** Aborts the key's task of this name, and may start another. */

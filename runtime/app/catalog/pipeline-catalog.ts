@@ -23,6 +23,7 @@ import {
   sharedGroup,
   textOfMismatch,
 } from '../../../core/events/plan/mismatches.ts';
+import { FORGOTTEN_PATH, withForgotten } from '../../../core/events/task-requests/forgotten.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { changeMoves } from '../../events/move/stored-moves.ts';
 import { type Config, withStoredNames } from '../../events/pipeline/config/pipeline-config.ts';
@@ -177,6 +178,7 @@ export class PipelineCatalog implements CatalogAccess {
       ))
     )
       throw new Error('another process has changed the catalog of pipelines: try again');
+    await this.#recordForgotten(chosen);
     const { removePipelineStores } = await import('../../events/pipeline/state/store-folders.ts');
     const stores = storeDirectoryOf(this.#options.config.ensemble);
     const kept = new Set(topicsOf(withStoredNames(this.#config, configuredIn(changes))).keys());
@@ -189,6 +191,21 @@ export class PipelineCatalog implements CatalogAccess {
     }
     this.leftBehind = this.leftBehind.filter(({ pipeline }) => !chosen.some(({ after }) => after.name === pipeline));
     return forgotten;
+  }
+
+  /** Ends the tasks that wait for these pipelines' replies. */
+  async #recordForgotten(chosen: readonly CatalogChange[]): Promise<void> {
+    const atMs = Math.floor(this.#options.seams.clock.now());
+    const added = chosen.flatMap(({ after: { storedName: pipeline, topic: own, earlier }, wanted }) =>
+      wanted === null
+        ? [{ pipeline, atMs }]
+        : earlier.flatMap(({ topic }) => (topic === own ? [] : { pipeline, topic, atMs })),
+    );
+    for (let isDone = added.length === 0; !isDone; ) {
+      const { data: before, version } = await this.#znodes.ensure(FORGOTTEN_PATH);
+      const data = Buffer.from(withForgotten(Buffer.from(before ?? []).toString(), added));
+      isDone = (await this.#znodes.commit([{ type: 'set', path: FORGOTTEN_PATH, data, version }])) === 'committed';
+    }
   }
 
   /** Whether the configuration of the start says nothing about which pipelines exist. */

@@ -57,9 +57,10 @@ export function stallLines(
   where = '',
 ): readonly string[] {
   const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
-  if (tasks !== undefined && tasks.running + tasks.waiting + tasks.ended + tasks.failed > 0) {
+  if (tasks !== undefined && tasks.running + tasks.waiting + tasks.ended + tasks.failed + (tasks.requests ?? 0) > 0) {
+    const requests = tasks.requests === undefined ? '' : `${tasks.requests} open requests, `;
     const waiting = `${tasks.waiting + tasks.ended} waiting${tasks.reason === null ? '' : `: ${tasks.reason}`}`;
-    lines.push(`${name}${where}: tasks: ${tasks.running} running, ${tasks.failed} failed, ${waiting}`);
+    lines.push(`${name}${where}: tasks: ${tasks.running} running, ${tasks.failed} failed, ${requests}${waiting}`);
   }
   if (problemKeys > 0)
     lines.push(

@@ -73,6 +73,8 @@ interface CommitterOptions {
   readonly letters: DeadLetters;
   readonly replies: Replies;
   readonly parts: readonly CommitPart[];
+  /** Turns the events of a result's request tasks into requests. If it throws, the commit is refused. */
+  readonly address: (commit: Commit) => void;
   readonly listener: () => CommitListener;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -302,6 +304,7 @@ export class Committer implements Commits {
     const { topics, letters, pipeline, intake } = this.#options;
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
     for (const commit of group) {
+      if (commit.result.tasks !== undefined) this.#options.address(commit);
       for (const effect of commit.result.znodes ?? []) znodes.push(effect);
       for (const event of commit.result.events ?? []) emitted.push(event);
       for (const letter of lettersOf(commit)) lost.push(letter);

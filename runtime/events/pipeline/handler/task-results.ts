@@ -4,6 +4,7 @@ import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
 import { errorFrom, taskChangesOf } from '../../../../core/events/results/task-changes.ts';
 import { checkKeyLength } from '../../../../core/events/state/state-pages.ts';
+import { parseRequest } from '../../../../core/events/task-requests/request-setting.ts';
 import { type Lineage, orderText } from '../../../../core/events/tasks/lineage.ts';
 import { type EndedTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
 import type { Clock, Handler, Handling } from '../../../../core/hooks/steps.ts';
@@ -50,10 +51,17 @@ export function withTasks(
   const { tasks: settings } = propertiesOf(returned);
   if (settings === undefined) return checked;
   const [cause, lineage] = [call.cause(), call.lineage ?? {}];
-  const tasks = taskChangesOf(settings, from, (name) => {
-    if (handler.runTask === undefined) throw new NonRetryableError('the handler starts a task, but has no runTask');
+  const events = [...(checked.result.events ?? [])];
+  const tasks = taskChangesOf(settings, from, (name, request) => {
     checkKeyLength(call.key);
-    return { id: deriveId(pipeline, cause, 'task', name), lineage, order: nextOrder(clock) };
+    const task = { id: deriveId(pipeline, cause, 'task', name), lineage, order: nextOrder(clock) };
+    if (request === undefined) return task;
+    const { emitted, pipeline: wanted } = parseRequest(`tasks.${name}.request`, request, lineage);
+    return { ...task, unsent: { eventIndex: events.push(emitted) - 1, pipeline: wanted } };
   });
-  return tasks.length === 0 ? checked : { ...checked, result: { ...checked.result, tasks } };
+  if (handler.runTask === undefined && tasks.some(({ task }) => task !== null && !task.unsent && !task.request))
+    throw new NonRetryableError('the handler starts a task, but has no runTask');
+  return tasks.length === 0
+    ? checked
+    : { ...checked, result: { ...checked.result, tasks, ...(events.length > 0 && { events }) } };
 }

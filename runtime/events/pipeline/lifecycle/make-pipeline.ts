@@ -41,6 +41,7 @@ import { KeyStates } from '../state/key-states.ts';
 import type { OperatorStates } from '../state/operator-states.ts';
 import { PipelineStore } from '../state/pipeline-store.ts';
 import { StateTopic } from '../state/state-topic.ts';
+import type { RequestPeers } from '../task-requests/request-peers.ts';
 import { isFair } from '../tenants/fairness.ts';
 import { type TimelineClock, TimelineWriter } from '../timeline/timeline-writer.ts';
 import { OwnTopic } from '../topics/own-topic.ts';
@@ -362,6 +363,7 @@ async function makeSink(
     topics,
     letters,
     replies: repliesOf(checked, topic, services),
+    peers: peersOf(services),
     timeline: new TimelineWriter(services.timeline, store),
     hooks,
     seams,
@@ -373,6 +375,15 @@ async function makeSink(
     });
   };
   return { sink, states: known, ready };
+}
+
+function peersOf({ requests, znodes, watch }: PipelineServices): RequestPeers {
+  return {
+    all: () => requests.sinks(),
+    replierOf: (topic, wanted) => requests.replierForTask(topic, wanted),
+    isKnown: async (pipeline) => (await znodes.read(`/threadkeeper/pipelines/${pipeline}`)) !== null,
+    watch,
+  };
 }
 
 function repliesOf(

@@ -20,6 +20,7 @@ import {
 import type { EraseRule, TopicContent } from '../../../../core/events/erase/erased-records.ts';
 import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -170,9 +171,21 @@ export class Erasure {
         // After a restart, it is too late to ask where another topic ended.
         if (own !== undefined || intent.ends === null) await this.#wait(intake.dropUnread(this.#keys, own ?? null));
       }
+      await this.#wait(this.#refuseRequests());
       return ends;
     } finally {
       for (const { intake } of this.#sinks) intake.gate.open();
+    }
+  }
+
+  /** The events of these requests are gone, or the addresses for their replies. So only their callers can still find them. */
+  async #refuseRequests(): Promise<void> {
+    const { intent, running } = this.#options;
+    const isErased = ({ key, pipeline, topic }: SentRequest): boolean =>
+      key !== null && this.#keys.has(key) && (intent.pipelines.includes(pipeline) || this.#topics.has(topic));
+    for (const sink of [...running.values()].flatMap(({ stages }) => stages.sink?.sink ?? [])) {
+      const mayWait = sink.tasks !== null || sink.status().tasks !== undefined;
+      if (mayWait) await sink.replies.refuseOwn(isErased, 'its key was erased');
     }
   }
 

@@ -22,10 +22,12 @@ import {
   type Reply,
   RequestError,
   readReply,
+  refusalMessage,
   repeatableReplyId,
   withDigest,
 } from '../../../../core/events/results/reply.ts';
 import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
+import { addressInId } from '../../../../core/events/task-requests/task-reply.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import type { TopicCursor } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
@@ -37,17 +39,6 @@ import type { Topics } from '../topics/topics.ts';
 
 /** After this long, a request that still waits behind a running event gets a hint. */
 const SLOW_MS = 5000;
-
-const REFUSED = {
-  'dead-letter': 'became a dead letter',
-  skipped: 'was skipped',
-  expired: 'was not handled in time',
-  filtered: 'did not reach the handler',
-  duplicate: 'is a duplicate',
-  failed: 'failed',
-  cancelled: 'was cancelled',
-  conflict: 'was refused',
-} as const;
 
 const MISMATCH = { reason: 'conflict', message: 'an earlier request with this id had other data' } as const;
 
@@ -138,6 +129,17 @@ export class Requests {
     throw new RangeError(`several pipelines handle topic ${topic} (${names}): choose one with the option pipeline`);
   }
 
+  /** The stored name of the pipeline that replies to a task's request. Throws like `replierOf`. */
+  replierForTask(topic: string, wanted: string | undefined): string {
+    const { storedName } = this.replierOf(topic, wanted).config;
+    this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
+    return storedName;
+  }
+
+  sinks(): readonly Sink[] {
+    return this.#options.pipelines().flatMap(({ config }) => this.#options.sinkOf(config.name) ?? []);
+  }
+
   /** @throws RequestError; RangeError for invalid options; any error from `send` */
   async ask(event: EventInit, options: SendRequestOptions): Promise<unknown> {
     const { topic, send, sent, pipeline: wanted, timeoutMs = REQUEST_TIMEOUT_MS, signal, onDuplicate } = options;
@@ -197,6 +199,7 @@ export class Requests {
 
   /** Whether a caller may read this reply from the topic. Writing it there costs two syncs. */
   needsTopic({ id }: Reply): boolean {
+    if (addressInId(id) !== null) return false;
     return this.#options.isShared || (!id.startsWith(this.#idPrefix) && fingerprintIn(id) === undefined);
   }
 
@@ -212,10 +215,7 @@ export class Requests {
         if (!pending.isLater) this.#count(name, -1);
         pending.isLater = true;
       } else if (error === undefined) pending.resolve(json === undefined ? undefined : JSON.parse(json));
-      else
-        pending.reject(
-          new RequestError(error.reason, `the request to ${name} ${REFUSED[error.reason]}: ${error.message}`),
-        );
+      else pending.reject(new RequestError(error.reason, refusalMessage(name, error)));
     }
   }
 
@@ -345,6 +345,9 @@ export class Requests {
     for (const { replyid, id, source } of events) {
       const message = `its topic already has event ${id} from ${source}`;
       const refusal = { id: withDigest(String(replyid), undefined), error: { reason: 'duplicate', message } } as const;
+      const caller = addressInId(refusal.id)?.caller;
+      const sink = caller === undefined ? undefined : this.sinks().find(({ intake }) => intake.pipeline === caller);
+      sink?.replies.refuse([refusal]).catch(ignore); // closed
       if (fingerprintIn(refusal.id) === undefined) this.deliver(refusal);
       else this.#refuseIfForgotten(refusal).catch(ignore); // closed, or its store is being rebuilt
     }

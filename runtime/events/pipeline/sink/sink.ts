@@ -40,6 +40,9 @@ import type { EntryKeyFinders, HandlerRunner } from '../handler/handler-runner.t
 import type { StepName } from '../handler/outcome.ts';
 import type { Intake, IntakeReader } from '../intake/intake.ts';
 import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
+import type { RequestPeers } from '../task-requests/request-peers.ts';
+import { StoredReplies } from '../task-requests/stored-replies.ts';
+import { TaskRequests } from '../task-requests/task-requests.ts';
 import { taskCountsOf, taskStatusOf, UNDECLARED } from '../tasks/task-status.ts';
 import { Tasks } from '../tasks/tasks.ts';
 import { fairnessOf } from '../tenants/fairness.ts';
@@ -76,6 +79,7 @@ interface SinkOptions {
   readonly topics: Topics;
   readonly letters: DeadLetters;
   readonly replies: Replies;
+  readonly peers: RequestPeers;
   readonly timeline: TimelineWriter;
   readonly hooks: HookTable;
   readonly seams: Seams;
@@ -85,6 +89,8 @@ export class Sink implements IntakeReader {
   readonly intake: Intake;
   /** Null unless the handler declares them. */
   readonly tasks: Tasks | null;
+  readonly requests: TaskRequests | null;
+  readonly replies: StoredReplies;
   isPaused = false;
   readonly #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -96,7 +102,7 @@ export class Sink implements IntakeReader {
   readonly #entries: KeyEntries;
   readonly #closing = sharedAbort();
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
-  /** `intake.loads` when it last looked for tasks that its handler does not declare. */
+  /** `intake.loads` at its last `onLoaded`. */
   #loads = 0;
   #isAttached = false;
   /** What the time-based work of operators is doing. */
@@ -122,15 +128,21 @@ export class Sink implements IntakeReader {
     this.#duplicates = duplicates;
     this.#entries = new KeyEntries(store);
     if (runner.main !== undefined) this.#entries.serve(runner.main, options.view);
-    this.tasks = this.#openTasks();
+    const common = { ...options, commits: { add: (commit: Commit) => this.#committer.add(commit) }, signal, onChange };
+    const { tasks: sent, main } = runner;
+    this.tasks = sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main }) : null;
+    this.replies = new StoredReplies({ ...common, isPaused: () => this.isPaused });
+    this.requests = this.tasks && new TaskRequests({ ...common, tasks: this.tasks, replies: this.replies });
+    const address = (commit: Commit): void => this.requests?.address(commit);
     const parts = [
       keyRecords(store),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),
       duplicates,
+      this.replies,
       options.timeline,
     ];
-    this.#committer = new Committer({ ...options, parts, listener: () => this.#executor, signal, onChange });
+    this.#committer = new Committer({ ...common, parts, address, listener: () => this.#executor });
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
     this.#executor = new Executor({
@@ -161,12 +173,9 @@ export class Sink implements IntakeReader {
     });
   }
 
-  #openTasks(): Tasks | null {
-    const { tasks: sent, main } = this.#options.runner;
-    if (sent === undefined || main === undefined) return null;
-    const commits = { add: (commit: Commit) => this.#committer.add(commit) };
-    const [{ retry }, { signal }] = [this.#options.handler, this.#closing];
-    return new Tasks({ ...this.#options, retry, sent, main, commits, signal, onChange: () => this.onChange() });
+  /** The name by which requests address it. */
+  get replyTopic(): string {
+    return this.#options.replies.topic;
   }
 
   /** Whether it is started and not closed. It may be paused. */
@@ -256,7 +265,10 @@ export class Sink implements IntakeReader {
       timers,
       ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
       ...(problems > 0 ? { problemKeys: problems } : {}),
-      ...taskStatusOf(taskCountsOf(this.intake), this.tasks, this.isPaused),
+      ...taskStatusOf(taskCountsOf(this.intake), this.tasks, {
+        isPaused: this.isPaused,
+        requestProblem: this.requests?.problem ?? null,
+      }),
       lateTimers: this.lateTimers(),
       storeBytes,
       oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),
@@ -422,12 +434,12 @@ export class Sink implements IntakeReader {
     }
   }
 
-  /** Their callers get no stored reply, because it would have the key. */
+  /** Their errors don't go to the reply topic, because they would have the key there. */
   #onErased(deliveries: readonly Delivery[]): void {
     this.#executor.counts.skipped += deliveries.length;
-    for (const delivery of deliveries)
-      for (const reply of refusal(delivery, 'cancelled', 'its key was erased').replies ?? [])
-        this.#options.replies.deliver(reply);
+    const refusals = deliveries.flatMap((one) => refusal(one, 'cancelled', 'its key was erased').replies ?? []);
+    for (const reply of refusals) this.#options.replies.deliver(reply);
+    this.replies.refuse(refusals).catch(() => {}); // closed
   }
 
   /**
@@ -509,6 +521,7 @@ export class Sink implements IntakeReader {
     // Also while it is paused, so that timers keep their place among the events.
     intake.feed.step(now);
     this.tasks?.takeDue(now);
+    this.requests?.step();
     this.#scheduler.wake(now);
     intake.markTimers();
     const mayStart = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;
@@ -517,7 +530,7 @@ export class Sink implements IntakeReader {
     this.#executor.settleExpired();
     intake.guard?.step();
     this.tasks?.step(now, mayStart);
-    if (this.#loads !== intake.loads) this.#warnOfUndeclaredTasks();
+    if (this.#loads !== intake.loads) this.#onLoaded();
     this.#cancels.step(now.elapsedMs);
     intake.readAhead(now);
     const isBlocked = !this.isPaused && this.#isBlocked;
@@ -535,11 +548,15 @@ export class Sink implements IntakeReader {
     this.#wake();
   }
 
-  #warnOfUndeclaredTasks(): void {
-    const { open, ended } = taskCountsOf(this.intake);
+  /** Partitions have arrived, or this sink is new. */
+  #onLoaded(): void {
+    const { open, ended, requests = [] } = taskCountsOf(this.intake);
     this.#loads = this.intake.loads;
-    if (this.tasks === null && open + ended > 0)
-      this.#options.seams.log.warn(`${open + ended} tasks wait: ${UNDECLARED}`);
+    this.replies.sweep();
+    this.requests?.onLoaded();
+    for (const { requests } of this.#options.peers.all()) requests?.follow();
+    const count = requests.reduce((sum, [, some]) => sum + some, open + ended);
+    if (this.tasks === null && count > 0) this.#options.seams.log.warn(`${count} tasks wait: ${UNDECLARED}`);
   }
 
   get #isQuiet(): boolean {

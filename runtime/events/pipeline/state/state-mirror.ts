@@ -193,6 +193,11 @@ export class StateMirror {
     await commit.finally(() => this.#commits.delete(commit));
   }
 
+  /** Resolves once the commits that are on their way have been applied, or have failed. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#commits);
+  }
+
   /** Takes records without writing them to the topic. */
   apply(records: readonly StoreRecord[]): void {
     // A store that is being loaded gets them from the topic.

@@ -16,7 +16,9 @@ export interface TasksStatus {
   readonly running: number;
   /** Tasks that wait for a slot, a retry, or a task that they replace. */
   readonly waiting: number;
-  /** Why they wait. Null if none does. */
+  /** Requests that wait for their replies. Absent if none does. */
+  readonly requests?: number;
+  /** Why tasks wait, or why requests cannot get their replies. Otherwise null. */
   readonly reason: string | null;
   /** Outcomes that wait for `onTask`. */
   readonly ended: number;

@@ -110,7 +110,7 @@ export class TaskAttempts {
     const load = intake.loadOf(stored.home);
     const isLeft = isLeftover(stored, load);
     const verdict: TaskVerdict = isLeft ? afterTakeover(stored, load, retry) : { progress: {} };
-    if (verdict.end !== undefined) return this.#conclude(stored, verdict);
+    if (verdict.end !== undefined) return this.conclude(stored, verdict);
     const started = isLeft || stored.crashes ? { process: load.process, atMs: Math.floor(wallMs) } : undefined;
     const task = { ...stored, ...verdict.progress, started };
     this.hasSuspect = isSuspect(task);
@@ -214,9 +214,9 @@ export class TaskAttempts {
     this.#byRef.delete(task.ref);
     this.#unsent.delete(attempt);
     queue.onEnded(task.key);
-    if (abortedBy === 'cancelled') this.#conclude(task, afterAbort(task, attempt.isRunning));
+    if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
     else if (abortedBy !== null) onFree(task);
-    else this.#conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
+    else this.conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
     if (attempt.release !== undefined) this.#releaseSoloRun(task, attempt.release);
   }
 
@@ -227,7 +227,8 @@ export class TaskAttempts {
     records.write(task, { count: 0, isRetried: false, add: () => {} }, release);
   }
 
-  #conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
+  /** A request has no attempts, and ends here too. */
+  conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
     const { outcomes, queue, step } = this.#options;
     if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;
     if (progress.outage?.tries === 1)

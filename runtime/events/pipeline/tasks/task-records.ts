@@ -141,7 +141,8 @@ export class TaskRecords implements CommitPart {
     const ref = lastRef === undefined ? range.from + orderText(0) : nextRef(lastRef);
     const place = { ref, home: partition, key, name, load: this.#intake.loadOf(partition).id };
     this.#lastRefs.set(draft, lastRefs.set(range.from, ref));
-    const added: StoredTask = { ...task, ...place, status: replaces ? 'blocked' : 'ready', attempt: 1, dueMs: 0 };
+    const dueMs = task.request && task.timeoutMs ? Math.ceil(task.request.sentMs + task.timeoutMs) : 0;
+    const added: StoredTask = { ...task, ...place, status: replaces ? 'blocked' : 'ready', attempt: 1, dueMs };
     if (imported === undefined) return put(added, draft);
     const { hasEnded, value, ...progress } = imported;
     // Its outcome follows the events that this topic has now. An open task may have run where it came from.

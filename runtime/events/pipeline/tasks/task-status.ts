@@ -14,26 +14,38 @@ const HELD_BY = {
 
 /** The sums over this process's partitions. */
 export function taskCountsOf(intake: Pick<TaskIntake, 'store' | 'partitionOf'>): TaskCounts {
-  const sum = { open: 0, ended: 0, dead: 0 };
+  const sum: TaskCounts = { open: 0, ended: 0, dead: 0 };
   for (const [home, { tasks }] of Object.entries(intake.store.mirror.counts.partitions)) {
     if (tasks === undefined || intake.partitionOf(Number(home)) === null) continue;
     for (const name of ['open', 'ended', 'dead'] as const) sum[name] += tasks[name];
+    if (tasks.requests?.length) sum.requests = [...(sum.requests ?? []), ...tasks.requests];
   }
   return sum;
 }
 
 /** Empty if the pipeline has nothing to do with tasks. */
 export function taskStatusOf(
-  { open, ended }: TaskCounts,
+  { open, ended, requests: byPipeline = [] }: TaskCounts,
   tasks: Tasks | null,
-  isPaused: boolean,
+  { isPaused, requestProblem }: { readonly isPaused: boolean; readonly requestProblem: string | null },
 ): { readonly tasks?: TasksStatus } {
-  if (tasks === null && open + ended === 0) return {};
-  if (tasks === null) return { tasks: { running: 0, waiting: open, ended, retried: 0, failed: 0, reason: UNDECLARED } };
+  const requests = byPipeline.reduce((sum, [, count]) => sum + count, 0);
+  if (tasks === null && open + ended + requests === 0) return {};
+  if (tasks === null)
+    return { tasks: { running: 0, waiting: open + requests, ended, retried: 0, failed: 0, reason: UNDECLARED } };
   const { attempts, outcomes } = tasks;
   const waiting = Math.max(0, open - attempts.size - outcomes.held);
-  const reason = waiting === 0 ? null : reasonToWait(tasks, isPaused);
-  return { tasks: { running: attempts.size, waiting, ended: ended + outcomes.held, ...attempts.counts, reason } };
+  const reason = requestProblem ?? (waiting === 0 ? null : reasonToWait(tasks, isPaused));
+  return {
+    tasks: {
+      running: attempts.size,
+      waiting,
+      ended: ended + outcomes.held,
+      ...attempts.counts,
+      reason,
+      ...(requests > 0 && { requests }),
+    },
+  };
 }
 
 function reasonToWait({ attempts, outcomes, queue }: Tasks, isPaused: boolean): string {

@@ -64,6 +64,8 @@ export class Tasks {
   readonly queue: TaskQueue;
   readonly attempts: TaskAttempts;
   readonly outcomes: TaskOutcomes;
+  /** Requests whose time is up, by task id, with the pipeline that replies. `TaskRequests` takes them. */
+  readonly overdueRequests = new Map<string, string>();
   /** The stop's time is over. */
   isStopped = false;
   readonly #options: TasksOptions;
@@ -151,6 +153,11 @@ export class Tasks {
     return this.#erasing?.has(outcome.delivery.key) ? null : this.outcomes.find(outcome);
   }
 
+  /** Whether a request can get its outcome here and now. */
+  mayEnd({ status, isAborted, home, key, ref }: StoredTask): boolean {
+    return status === 'ready' && !isAborted && this.#isOwn(home) && !this.#erasing?.has(key) && !this.outcomes.has(ref);
+  }
+
   /** The pipeline is paused. */
   recall(): void {
     this.attempts.recall();
@@ -226,7 +233,7 @@ export class Tasks {
       ),
       wake.take(
         wallMs,
-        () => (this.outcomes.isFull ? 0 : TAKE_MAX),
+        () => (this.outcomes.isFull || this.overdueRequests.size >= TAKE_MAX ? 0 : TAKE_MAX),
         visit((task) => this.#wake(task)),
       ),
     );
@@ -243,13 +250,19 @@ export class Tasks {
     this.#loads = intake.loads;
   }
 
-  /** Its backoff is over, or it is aborted. */
+  /** Its backoff or its request's time is over, or it is aborted. */
   #wake(task: StoredTask): void {
-    if (!task.isAborted) {
+    const { request } = task;
+    if (request !== undefined && !task.isAborted) this.overdueRequests.set(task.id, request.pipeline);
+    else if (!task.isAborted) {
       this.#read((index) => index.wake(task));
       this.queue.onReady(readyEntryOf(task));
     } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
-    else this.outcomes.end(task, afterAbort(task, isLeftover(task, this.#options.intake.loadOf(task.home))));
+    else
+      this.outcomes.end(
+        task,
+        afterAbort(task, request !== undefined || isLeftover(task, this.#options.intake.loadOf(task.home))),
+      );
   }
 
   #onRecord(record: StoreRecord): void {
@@ -266,7 +279,7 @@ export class Tasks {
     if (task === null || !this.#isOwn(task.home)) return;
     const timed = timedEntryOf(task);
     if (timed !== null) this.#cursors[timed.kind].rewind(task.home, timed.at, timed.dueMs);
-    if (task.status === 'ready' && task.dueMs <= this.#options.seams.clock.now())
+    if (task.status === 'ready' && !task.request && task.dueMs <= this.#options.seams.clock.now())
       this.queue.onReady(readyEntryOf(task));
   }
 

@@ -21,7 +21,7 @@ export class Topic {
   readonly name: string;
   readonly propagator: CompletePropagator;
   readonly feed = new EventFeed();
-  /** Gets the events that `publish` has dropped as duplicates. Set by the first request. */
+  /** Gets the events that were dropped as duplicates. Set by the first request. */
   onDuplicates: OnDuplicates | undefined;
   #schema: TopicSchema | null = null;
   /** What `faultsOf` has encoded, by the event that was given. */
@@ -156,7 +156,6 @@ export class Topic {
       await this.propagator.publish(stored, signal, (duplicates) => {
         for (const event of duplicates) dropped.add(event);
         this.#countDuplicates(duplicates);
-        this.onDuplicates?.(duplicates);
       });
     } catch (error) {
       const refused = refusedIn(error);
@@ -184,6 +183,7 @@ export class Topic {
     const [first] = events;
     if (first !== undefined && this.#duplicates === 0) this.#warn(duplicateWarning(this.name, first));
     this.#duplicates += events.length;
+    this.onDuplicates?.(events);
   }
 
   #show(events: readonly CloudEvent[]): void {

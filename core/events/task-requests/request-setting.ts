@@ -1,0 +1,39 @@
+/** Checks the `request` of a task's setting. Its event joins those that the result emits. */
+
+import { clone } from '../../kit/clone.ts';
+import { messageOf } from '../../kit/errors.ts';
+import { unknownKey } from '../../kit/fields.ts';
+import type { EmittedEvent } from '../contracts.ts';
+import { isRecord } from '../envelope/envelope.ts';
+import { NonRetryableError } from '../results/failure.ts';
+import { parseEmitted } from '../results/handler-result.ts';
+import type { Lineage } from '../tasks/lineage.ts';
+
+/** The task's first note has the key, and must not be split. */
+const KEY_MAX = 4096;
+const NAMES = ['topic', 'event', 'pipeline', 'idFrom'];
+
+/** @throws NonRetryableError that begins with `at` */
+export function parseRequest(
+  at: string,
+  request: unknown,
+  { traceparent, tracestate }: Lineage,
+): { readonly emitted: EmittedEvent; readonly pipeline: string | undefined } {
+  if (!isRecord(request)) throw new NonRetryableError(`${at}: expected { topic, event }`);
+  const unknown = Object.keys(request).find((name) => !NAMES.includes(name) && request[name] !== undefined);
+  if (unknown === 'timeoutMs') throw new NonRetryableError(`${at}.timeoutMs: put it beside request`);
+  if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
+  const { pipeline } = request;
+  if (pipeline !== undefined && typeof pipeline !== 'string')
+    throw new NonRetryableError(`${at}.pipeline: expected the name of a pipeline`);
+  try {
+    const emitted = clone(parseEmitted(request, at));
+    const { length } = String(emitted.event.partitionkey);
+    if (length > KEY_MAX) throw new RangeError(`${at}.event: its key has ${length} characters, more than ${KEY_MAX}`);
+    if (traceparent !== undefined && emitted.event.traceparent === undefined)
+      Object.assign(emitted.event, { traceparent }, tracestate && { tracestate });
+    return { emitted, pipeline };
+  } catch (error) {
+    throw new NonRetryableError(messageOf(error));
+  }
+}

@@ -1,0 +1,25 @@
+/** What the two sides of a request between keys know of the other pipelines in this process. */
+
+import type { Reply } from '../../../../core/events/results/reply.ts';
+import type { TaskAddress } from '../../../../core/events/task-requests/task-reply.ts';
+import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import type { Intake } from '../intake/intake.ts';
+
+export interface RequestPeer {
+  readonly intake: Pick<Intake, 'store' | 'pipeline'>;
+  /** The name by which requests address it. A handler that was split from its operators shares it with them. */
+  readonly replyTopic: string;
+  readonly replies: { replyTo(address: TaskAddress): Reply | null; sweep(): void; follow(): void };
+  /** Null unless its handler declares tasks. */
+  readonly requests: { lookFor(taskId: string): void; untilLooked(): Promise<void>; follow(): void } | null;
+}
+
+export interface RequestPeers {
+  all(): readonly RequestPeer[];
+  /** The stored name of the pipeline that replies for a topic. @throws RangeError if there is none, or several */
+  replierOf(topic: string, wanted: string | undefined): string;
+  /** Whether a pipeline of this stored name has committed something, and was not forgotten. */
+  isKnown(pipeline: string): Promise<boolean>;
+  /** Null without an ensemble. */
+  readonly watch: WatchZnode | null;
+}

@@ -1,0 +1,182 @@
+import { NonRetryableError } from '../../../../../../core/events/results/failure.ts';
+import { defineHandler } from '../../../../../../core/hooks/define.ts';
+import type { TaskSetting } from '../../../../../../core/hooks/tasks.ts';
+import { PathRig } from '../../../../../support/path-rig.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('runtime/events/pipeline/task-requests');
+t.after.each(() => PathRig.closeAll());
+const DAY = 86_400_000;
+
+/** An event's data is its `tasks`, and the state lists the outcomes. */
+const caller = defineHandler<undefined, string[]>({
+  name: 'caller',
+  tasks: true,
+  create: () => ({
+    handle: ({ data }) => ({ tasks: data, state: undefined }),
+    onTask: ({ result, error }, { state = [] }) => ({
+      state: [...state, error ? `${error.code}${error.isUncertain ? '?' : ''}` : String(result)],
+    }),
+  }),
+});
+
+const child = defineHandler<undefined, string | null>({
+  name: 'child',
+  state: true,
+  create: () => ({
+    handle({ type, data, traceparent }, { state, replyLater }) {
+      if (type === 'bad') throw new NonRetryableError('bad');
+      if (type === 'later') return { state: replyLater() };
+      if (type === 'now') return { replies: [{ to: state, reply: data }] };
+      return { reply: traceparent ?? data };
+    },
+  }),
+});
+const stateless = defineHandler({ name: 'stateless', create: () => ({ handle: () => ({ reply: 'plain' }) }) });
+
+const P = { name: 'p', topic: 'in', handler: caller };
+const CHILD = { name: 'child', topic: 'jobs', handler: child };
+
+function asking(type: string, attributes = {}, setting: TaskSetting = {}): TaskSetting {
+  return { request: { topic: 'jobs', event: { type, partitionkey: 'c', data: 'yes', ...attributes } }, ...setting };
+}
+
+async function pair(more = {}) {
+  const config = { topics: { in: {}, jobs: { partitions: 2 } }, pipelines: [P, CHILD], ...more };
+  const rig = await PathRig.start({ handler: () => ({}), config });
+  return {
+    rig,
+    ask: (job: unknown, attributes = {}) =>
+      rig.publish([`${rig.published.length}:a`], { data: { job }, ...attributes }),
+    answer: (data: string) => rig.during(rig.pipelines.publish('jobs', [{ type: 'now', partitionkey: 'c', data }])),
+    outcomes: () => rig.pipelines.keysOf('p').stateOf('a'),
+    stored: () => rig.pipelines.keysOf('child').query((all) => all.noteNames({ from: 'r/', before: 'r0', limit: 9 })),
+    restartWith(...pipelines: object[]) {
+      rig.options = { ...rig.options, config: { ...config, pipelines } };
+      return rig.restart();
+    },
+  };
+}
+
+for (const propagator of ['log', 'memory']) {
+  t(`over ${propagator}, the reply is the result of the task, and nothing stays behind`, async () => {
+    const { rig, ask, outcomes, stored } = await pair({ propagator });
+    await ask(asking('echo', {}, { timeoutMs: 5000 }));
+    assert.equal(await outcomes(), ['yes']);
+    await rig.clock.advance(10_000);
+    assert.equal([await outcomes(), await stored(), rig.status.tasks?.requests], [['yes'], [], undefined]);
+  });
+}
+
+t('a request waits for days without a slot, and a drain does not wait for it', async () => {
+  const { rig, ask, answer, outcomes } = await pair();
+  await ask(asking('later'));
+  assert.equal([rig.status.tasks?.requests, rig.status.tasks?.running, rig.status.tasks?.waiting], [1, 0, 0]);
+  await rig.during(rig.pipelines.drain());
+  await rig.restart(40 * DAY);
+  await answer('first');
+  await answer('second');
+  assert.equal(await outcomes(), ['first']);
+});
+
+t('a reply waits for a caller that is removed, and then beats its timeout', async () => {
+  const { rig, ask, answer, outcomes, restartWith } = await pair();
+  await ask(asking('later', {}, { timeoutMs: 2 * DAY }));
+  await restartWith(CHILD);
+  await answer('kept');
+  await rig.clock.advance(3 * DAY);
+  await restartWith(P, CHILD);
+  assert.equal(await outcomes(), ['kept']);
+});
+
+t('a paused caller gets its outcome after the pause', async () => {
+  const { rig, ask, answer, outcomes } = await pair();
+  await ask(asking('later'));
+  await rig.pipelines.pause('p');
+  await answer('kept');
+  await rig.restart(DAY);
+  assert.is(await outcomes(), undefined);
+  await rig.during(rig.pipelines.resume('p'));
+  assert.equal(await outcomes(), ['kept']);
+});
+
+t('a timeout, an abort and a replacement are uncertain, and their late replies are removed', async () => {
+  const { rig, ask, answer, outcomes, stored } = await pair();
+  await ask(asking('later', {}, { timeoutMs: 1000 }));
+  await rig.clock.advance(1000);
+  await answer('late');
+  for (const job of [asking('later'), null, asking('later'), asking('echo')]) await ask(job);
+  await answer('late');
+  assert.equal(await outcomes(), ['timeout?', 'cancelled?', 'cancelled?', 'yes']);
+  await rig.clock.advance(5000);
+  assert.equal(await stored(), []);
+});
+
+t('a dead letter, an expiry, a duplicate, a cancel and setState each give an error', async () => {
+  const { rig, ask, outcomes } = await pair({
+    topics: { jobs: { propagator: { use: 'log', options: { dedupeMs: DAY } } } },
+  });
+  await ask(asking('bad', { id: 'same' }));
+  await ask(asking('echo', { id: 'same' }));
+  await ask(asking('echo', { expiresat: '1970-01-01T00:00:00Z' }));
+  await ask(asking('echo', { notbefore: '2999-01-01T00:00:00Z' }));
+  await rig.during(rig.pipelines.cancel('child', { key: 'c' }));
+  await ask(asking('later'));
+  await rig.during(rig.pipelines.setState('child', 'c', { state: null }));
+  assert.equal(await outcomes(), ['dead-letter', 'duplicate?', 'expired', 'cancelled?', 'cancelled?']);
+});
+
+t('an erase of the other key gives an error, whether it has read the event or not', async () => {
+  const { rig, ask, outcomes } = await pair();
+  await ask(asking('later'));
+  await rig.during(rig.pipelines.erase('other'));
+  assert.is(await outcomes(), undefined);
+  await rig.during(rig.pipelines.erase('c', { pipelines: ['child'] }));
+  await rig.pipelines.pause('child');
+  await rig.restart();
+  await ask(asking('echo'));
+  await rig.during(rig.pipelines.erase('c'));
+  assert.equal(await outcomes(), ['cancelled?', 'cancelled?']);
+});
+
+t('pipeline selects who replies, also a handler without state or after operators', async () => {
+  const operators = [{ use: 'filter', options: { where: { part: 'type', is: 'echo' } } }];
+  const pipelines = [P, CHILD, { name: 'plain', topic: 'jobs', operators, handler: stateless }];
+  const { ask, outcomes } = await pair({ pipelines });
+  for (const type of ['echo', 'other']) await ask({ request: { ...asking(type).request, pipeline: 'plain' } });
+  assert.equal(await outcomes(), ['plain', 'filtered']);
+});
+
+t('a request continues its trace', async () => {
+  const { ask, outcomes } = await pair();
+  const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
+  await ask(asking('echo'), { traceparent });
+  assert.equal(await outcomes(), [traceparent]);
+});
+
+t('status and the log name a removed pipeline that owes a reply', async () => {
+  const { rig, ask, restartWith } = await pair();
+  await ask(asking('later'));
+  await restartWith(P);
+  assert.match(rig.status.tasks?.reason ?? '', 'removed pipeline child');
+  assert.match(rig.lines.join(), 'removed pipeline child');
+});
+
+t('a request that cannot work fails its event at once, and sends nothing', async () => {
+  const { rig, ask } = await pair({ propagator: 'memory' });
+  const { request } = asking('echo');
+  const refusals = [
+    [{ request }, 'needs a timeoutMs'],
+    [{ request: { ...request, topic: 'none' } }, 'no pipeline handles topic none'],
+    [{ request: { ...request, timeoutMs: 1 } }, 'put it beside request'],
+    [{ request: { topic: 'jobs' } }, 'tasks.job.request.event: expected an object'],
+    [{ request, retry: { attempts: 2 } }, 'is sent once'],
+  ] as const;
+  for (const [job, message] of refusals) {
+    await ask(job);
+    assert.match(rig.pipelines.deadLetters('p').at(-1)?.cause.message ?? '', message);
+  }
+  assert.equal([rig.status.tasks?.requests, rig.pipelines.status().pipelines[1]?.handled], [undefined, 0]);
+});
+
+t.run();
