@@ -3,7 +3,10 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/index.ts';
+import { readHead } from '../../runtime/app/backup/continuous/lease.ts';
+import { openLocation } from '../../runtime/app/backup/continuous/open-location.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import { followTopic } from '../../runtime/events/topics/consume/topic-follow.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -98,6 +101,24 @@ t(
     assert.not.match(logged.join('\n'), /are lost|were removed/);
   },
 );
+
+t('the backup has the jump before any event, and a reader in the gap waits for the next one', async () => {
+  const backup = { to: join(directory.path, 'backup'), leaseMs: 1000 };
+  const first = await open(LOG, { backup });
+  await add(first, 'ada');
+  await first.close();
+  fs.rmSync(join(directory.path, 'data'), { recursive: true });
+  const runtime = await open(LOG, { backup });
+  const found = await readHead(await openLocation({ ...backup, endpoint: null, region: null, env: {} }));
+  const topic = await (await runtime.eventLog()).openTopic('in');
+  assert.is((await topic.partition(0).read(7, 1000))?.next, 7);
+  await add(runtime, 'bob');
+  const from = { topicId: topic.id, offsets: [7] };
+  const seen: unknown[] = [];
+  for await (const { gaps, deliveries } of followTopic({ open: async () => topic, from, signal: AbortSignal.abort() }))
+    seen.push(...gaps, ...deliveries.map(({ offset }) => offset));
+  assert.equal(seen, ['a restore has undone the events of partition 0 from offset 1 on', found?.head.firstOffset]);
+});
 
 t('an erased key does not come back from an old storeDir', async () => {
   const old = await open(LOG, { storeDir: 'old' });

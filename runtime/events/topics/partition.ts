@@ -523,7 +523,8 @@ export class Partition {
     if (!this.#queue.answered(batch)) return;
     const { bytes, first, next } = written;
     // Directly after the visible events, and outside of transactions: readers see it at once.
-    const isSeen = !batch.stamp.isTransactional && this.highWater === first;
+    const isNext = this.highWater <= first && this.jumps.count(this.highWater, first) === 0;
+    const isSeen = !batch.stamp.isTransactional && isNext;
     if (isSeen && this.#followers.size > 0) {
       stampPlace(bytes, 0, { baseOffset: first, leaderEpoch: this.#owned.epoch });
       for (const listener of [...this.#followers.keys()]) listener(written);
