@@ -61,7 +61,7 @@ class World {
   readonly #chance: () => number;
   readonly #rig: PathRig<Ledger>;
   /** An erased key is never used again, so anything of it has come back. */
-  readonly #keys = ['a', 'b', 'c', 'd'];
+  readonly #keys = ['x/a', 'x/b', 'y/c', 'd'];
   readonly #erased = new Set<string>();
   readonly #sent: (Job & { readonly key: string; readonly atMs: number })[] = [];
   readonly #calls: Call[] = [];
@@ -80,7 +80,13 @@ class World {
     this.#rig = new PathRig({
       handler: (clock) => this.#handler(clock),
       declares: { tasks: true },
-      settings: { retry, concurrency: SLOTS, timeoutMs: TIMEOUT_MS, stopTimeoutMs: 1 },
+      settings: {
+        retry,
+        concurrency: SLOTS,
+        timeoutMs: TIMEOUT_MS,
+        stopTimeoutMs: 1,
+        ...(seed % 4 > 1 && { limits: { perTenant: {} }, priorities: true }),
+      },
       pipeline: { inFlightMax: 8 },
       topic: { partitions: 2 },
     });
@@ -207,7 +213,7 @@ class World {
     const job: Job = { id: String(this.#sent.length), name: this.#pick(['x', 'y', 'z']), kind };
     const key = this.#pick(this.#keys);
     this.#sent.push({ ...job, key, atMs: this.#rig.clock.now() });
-    await this.#rig.publish([`${job.id}:${key}`], { data: job });
+    await this.#rig.publish([`${job.id}:${key}`], { data: job, priority: 1 + (this.#sent.length % 3) });
   }
 
   async #disturb(): Promise<void> {

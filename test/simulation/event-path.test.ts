@@ -22,7 +22,10 @@ const t = suite('simulation/event path');
 t.after.each(endDamage);
 t.after.each(() => PathRig.closeAll());
 
-const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
+const KEYS = ['x/a', 'x/b', 'x/c', 'y/d', 'y/e', 'z'];
+/** Even seeds have tenants and priorities, and every fourth turns them on and off. */
+const FAIR = { limits: { perTenant: { concurrent: 1 } }, priorities: true };
+const UNFAIR = { limits: {}, priorities: false };
 const STEPS = 70;
 const BACKOFF_MS = 3000;
 const ATTEMPTS = 5;
@@ -92,7 +95,7 @@ class World {
       handler: (clock) => this.#handler(clock),
       hasState: true,
       declares: { failures: true, entries: true, labels: true },
-      settings: { retry, concurrency: 2 },
+      settings: { retry, concurrency: 2, ...(seed % 2 === 0 && FAIR) },
       pipeline: { inFlightMax: 8 },
       topic: { partitions: 2 },
     });
@@ -182,7 +185,7 @@ class World {
     await this.#revive();
     const one = { id: String(this.#sent.length), key, kind, atMs: this.#rig.clock.now() };
     this.#sent.push(one);
-    await this.#rig.publish([`${one.id}:${key}`], { type: kind });
+    await this.#rig.publish([`${one.id}:${key}`], { type: kind, priority: 1 + (this.#sent.length % 5) });
   }
 
   async #pass(ms: number): Promise<void> {
@@ -212,6 +215,7 @@ class World {
     const rig = this.#rig;
     const luck = this.#chance();
     const isSafe = this.#isSafe;
+    if (this.#seed % 4 === 0) Object.assign(rig.options.settings ?? {}, this.#pick([FAIR, UNFAIR]));
     if (luck < 0.06) await rig.restart(this.#chance() * 3000);
     else if (luck < 0.1 && isSafe)
       await rig.during(rig.pipelines.stop()).then(() => rig.restart(this.#chance() * 3000));

@@ -52,6 +52,7 @@ export const SLOW: readonly string[] = [
   'scenario/zoo-cfg',
   'simulation/recipes',
   'simulation/replica',
+  'simulation/tenants',
   'unit/core/ensemble/tree/snapshot',
   'unit/plugins/operators/against-model',
   'unit/runtime/app/testing/idle',

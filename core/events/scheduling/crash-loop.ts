@@ -19,7 +19,7 @@ const ID_MAX = 200;
 
 /** What is durable about one partition. */
 export interface StartRecord {
-  /** Ids of its oldest unfinished work: at most one each of the topic, the index and the timers. */
+  /** Ids of its oldest unfinished work: at most one each of the topic, the index, the timers and the first lanes of a backlog. */
   readonly oldest: readonly string[];
   /** How many starts in a row have found some of that. All but the last have ended in a crash. */
   readonly starts: number;

@@ -5,10 +5,13 @@
  *     Y<JSON key>/<rank><ref>             the same by key, with the partition as value
  *     B<partition>/<time><order><ref>     `wake`: tasks in a backoff, aborted ones, and requests with a timeout
  *     Q<task id>                          the ref of an open request
+ *     H, D                                the same by tenant: a lane index
  *     O<partition>/<time><order><ref>     `outcome`: tasks that have ended
  */
 
 import type { OrderedStore } from '../store/ordered-store.ts';
+import { DEFAULT_PRIORITY, type Lane, STAMPS_PER_MS, tenantOf } from '../tenants/lane.ts';
+import { LaneIndex } from '../tenants/lane-index.ts';
 import { ORDER_DIGITS, orderText } from './lineage.ts';
 import { isOpen, namesIn, type StoredTask } from './task-record.ts';
 
@@ -30,9 +33,20 @@ export interface TaskCounts {
 export type TimedKind = 'wake' | 'outcome';
 const PREFIXES = { wake: 'B', outcome: 'O' } as const;
 const REF_AT = 2 * ORDER_DIGITS;
+/** A rank is a priority, and the orders of a lineage and of its task. */
+const RANK_DIGITS = 1 + REF_AT;
 
 export function readyEntryOf({ lineage, order, ref, key, home }: StoredTask): ReadyEntry {
-  return { at: `${lineage.taskorder ?? order}${order}${ref}`, ref, key, home };
+  return { at: `${lineage.priority ?? DEFAULT_PRIORITY}${lineage.taskorder ?? order}${order}${ref}`, ref, key, home };
+}
+
+export function laneOf({ key, at }: ReadyEntry): Lane {
+  return { tenant: tenantOf(key), priority: Number(at[0]) };
+}
+
+function readyEntryAt({ at, home }: Pick<ReadyEntry, 'at' | 'home'>): ReadyEntry {
+  const ref = at.slice(RANK_DIGITS);
+  return { at, ref, key: namesIn(ref).key, home };
 }
 
 /** Null if the task waits for no time. */
@@ -45,18 +59,31 @@ export function timedEntryOf(task: StoredTask): { kind: TimedKind; at: string; d
 }
 
 export class TaskIndex {
+  readonly lanes: LaneIndex;
   readonly #store: OrderedStore;
   readonly #countsOf: (partition: number) => { tasks?: TaskCounts };
 
   constructor(store: OrderedStore, countsOf: (partition: number) => { tasks?: TaskCounts }) {
     this.#store = store;
     this.#countsOf = countsOf;
+    this.lanes = new LaneIndex(store, { entries: 'H', counts: 'D' });
   }
 
   /** A partition's first ready task from a position on. */
   firstReady(home: number, from: string): ReadyEntry | null {
     const [at] = this.#positions(`J${home}`, from, 1);
-    return at === undefined ? null : { at, ref: at.slice(REF_AT), key: namesIn(at.slice(REF_AT)).key, home };
+    return at === undefined ? null : readyEntryAt({ at, home });
+  }
+
+  firstInLane(lane: Lane, from: string, matches: (task: ReadyEntry) => boolean): ReadyEntry | null {
+    const entry = this.lanes.first(lane, from, (one) => matches(readyEntryAt(one)));
+    return entry && readyEntryAt(entry);
+  }
+
+  /** When the lane's first matching task was created, in wall time. Infinity if it has none. */
+  sinceMsIn(lane: Lane, matches: (task: ReadyEntry) => boolean): number {
+    const order = this.firstInLane(lane, '', matches)?.at.slice(1 + ORDER_DIGITS, RANK_DIGITS);
+    return order === undefined ? Infinity : Number.parseInt(order, 36) / STAMPS_PER_MS;
   }
 
   /** A key's first ready task that is not busy, in a partition of this process. */
@@ -65,7 +92,7 @@ export class TaskIndex {
     for (let [from, limit] = ['', 4]; ; limit = 128) {
       const positions = this.#positions(stem, from, limit);
       for (const at of positions) {
-        const ref = at.slice(REF_AT);
+        const ref = at.slice(RANK_DIGITS);
         const home = isBusy(ref) ? null : Number(this.#store.get(`${stem}/${at}`));
         if (home !== null && isOwn(home)) return { at, ref, key, home };
       }
@@ -116,7 +143,12 @@ export class TaskIndex {
 
   #setReady(task: StoredTask, value: string | null): void {
     if (task.request !== undefined) return;
-    const { at } = readyEntryOf(task);
+    const ready = readyEntryOf(task);
+    const { at, home } = ready;
+    if (this.#store.get(`J${home}/${at}`) === value) return;
+    const lane = laneOf(ready);
+    this.lanes[value === null ? 'remove' : 'add']({ ...lane, at, home });
+    this.lanes.count(lane, home, value === null ? -1 : 1);
     this.#store.set(`J${task.home}/${at}`, value);
     this.#store.set(`Y${JSON.stringify(task.key)}/${at}`, value);
   }

@@ -52,6 +52,18 @@ export class LaneIndex {
     return null;
   }
 
+  /** The first entries of the lanes that start first in these partitions: those of the first priority. */
+  firstRound(isOwn: (home: number) => boolean, limit: number): LaneEntry[] {
+    const firsts: LaneEntry[] = [];
+    for (const lane of this.counts(isOwn)) {
+      const last = firsts.at(-1);
+      if (firsts.length === limit || lane.priority > (last ?? lane).priority) break;
+      const first = lane.tenant === last?.tenant ? null : this.first(lane, '', ({ home }) => isOwn(home));
+      if (first !== null) firsts.push(first);
+    }
+    return firsts;
+  }
+
   /** The lanes with work in these partitions, once for each of them. */
   *counts(isOwn: (home: number) => boolean): Generator<Lane & { readonly count: number }> {
     const { counts: prefix } = this.#prefixes;

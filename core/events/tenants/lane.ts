@@ -15,7 +15,7 @@ export interface Rank {
   readonly stamp: number;
 }
 
-export const STAMPS_PER_MS = 1024;
+export const STAMPS_PER_MS = 1000;
 
 /** The text before the first `/`. Other keys, and events without a key, share the empty string. */
 export function tenantOf(key: string | null): string {

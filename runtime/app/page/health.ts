@@ -142,6 +142,7 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
   const { parked, parkedKeys, stoppedPartitions, retrying, failure, letters, lastCause, recent, stall, state } = facts;
   const findings: Finding[] = [];
   if (facts.lateTimers !== null && state !== 'paused') findings.push(warn('Timers late', facts.lateTimers.detail));
+  if (facts.readAheadProblem !== undefined) findings.push(warn('Not reading ahead', facts.readAheadProblem));
   const release = 'Fix the cause and retry, or skip the event.';
   if (stoppedPartitions.length > 0) {
     const detail = `a failed event blocks partition ${stoppedPartitions.join(', ')}`;

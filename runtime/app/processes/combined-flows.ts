@@ -1,8 +1,11 @@
 /** Combines the status of the same pipelines in several processes: adds the counts, and names the process that runs each generator. */
 
+import { describeTenant } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
 
+/** How many tenants of a pipeline get a line. */
+const TENANTS_MAX = 5;
 const COUNTS = [
   ...(['generated', 'handled', 'inFlight', 'retried', 'parked', 'delayed', 'deadLetters'] as const),
   ...(['running', 'slots', 'retrying', 'stored', 'keys', 'timers', 'calls', 'callsMs'] as const),
@@ -53,7 +56,7 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
  * has the cause.
  */
 export function stallLines(
-  { name, stall, lateTimers, generatorProblem, problemKeys = 0, tasks }: PipelineStatus,
+  { name, stall, lateTimers, generatorProblem, problemKeys = 0, tenants = [], readAheadProblem, tasks }: PipelineStatus,
   where = '',
 ): readonly string[] {
   const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
@@ -62,6 +65,8 @@ export function stallLines(
     const waiting = `${tasks.waiting + tasks.ended} waiting${tasks.reason === null ? '' : `: ${tasks.reason}`}`;
     lines.push(`${name}${where}: tasks: ${tasks.running} running, ${tasks.failed} failed, ${requests}${waiting}`);
   }
+  for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
+  if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
   if (problemKeys > 0)
     lines.push(
       `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,

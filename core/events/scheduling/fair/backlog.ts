@@ -3,7 +3,7 @@
  * A method that reads may throw, like the store, and has then changed nothing.
  */
 
-import { type BacklogIndex, placeAt } from '../../state/backlog-index.ts';
+import { type BacklogIndex, placeAt, stampAt } from '../../state/backlog-index.ts';
 import { parseKeyRecord } from '../../state/key-record.ts';
 import type { KeyStore, RecordCounts } from '../../state/key-store.ts';
 import {
@@ -13,7 +13,7 @@ import {
   type WaitingEntry,
   type WaitingEvent,
 } from '../../state/record-format.ts';
-import { type Lane, tenantOf } from '../../tenants/lane.ts';
+import { type Lane, PRIORITIES, STAMPS_PER_MS, tenantOf } from '../../tenants/lane.ts';
 import type { LaneEntry } from '../../tenants/lane-index.ts';
 import { TenantCounts } from '../../tenants/tenant-counts.ts';
 
@@ -76,6 +76,12 @@ export class Backlog {
       return partition !== null && !isStopped(partition) && !isSweeping(entry.home) && !this.#isTaken(placeAt(entry));
     };
     return this.#read(({ lanes }) => lanes.first(lane, from, mayStart));
+  }
+
+  /** When the oldest of the tenant's first events that are not taken arrived, in wall time. Infinity if it has none. */
+  sinceMsOf(tenant: string): number {
+    const firsts = PRIORITIES.flatMap((priority) => this.firstIn({ tenant, priority }, '', () => false) ?? []);
+    return Math.min(...firsts.map(stampAt)) / STAMPS_PER_MS;
   }
 
   /** Null if it is taken or gone. */

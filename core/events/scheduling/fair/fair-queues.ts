@@ -4,7 +4,7 @@
  * Each lane has ready queues in memory, and a position in the store's lane of first events. The older of the two goes first. An event
  * from the store opens its key's queue, which then finds its own events. A queue that waits moves to the store and leaves memory.
  *
- * Only `peek` reads the store, before it changes anything, so a failed read can interrupt it.
+ * Only `peek` and `survey` read the store, and a failed read can interrupt them at any point.
  */
 
 import { Fifo } from '../../../kit/fifo.ts';
@@ -23,6 +23,7 @@ import type { Backlog } from './backlog.ts';
 import { isAtGap, isBehindGap, unloadableOf } from './gap.ts';
 import { type Fairness, Ranks } from './ranks.ts';
 import { type OpenLane, Rotation, type TenantLimit } from './rotation.ts';
+import { waitingEventsOf } from './waiting-tenants.ts';
 
 /** With so many waiting queues in memory, they move to the store at once. */
 const WAITING_MAX = 1024;
@@ -130,6 +131,12 @@ export class FairQueues {
   /** Whether some of the tenant's events wait for nothing of their own keys. */
   hasReady(tenant: string): boolean {
     return this.#rotation.lanesOf(tenant).some(({ work }) => work.ready.size > 0 || work.from !== null);
+  }
+
+  /** Counts each tenant's waiting events. It may read the store. */
+  survey(): ReturnType<typeof waitingEventsOf> {
+    if (this.#mustLoad) this.#loadLanes();
+    return waitingEventsOf(this.#members.keys(), this.#backlog.byTenant);
   }
 
   wake(elapsedMs: number): void {

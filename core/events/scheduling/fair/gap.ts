@@ -19,6 +19,12 @@ export function isAtGap({ mayHaveGap, cursor }: KeyQueue): boolean {
   return mayHaveGap && (cursor === null || (cursor.status === 'queued' && isBehindGap(cursor)));
 }
 
+/** A key's events in memory, with those of its gap in their place. */
+export function withGap(held: readonly PendingEvent[], gap: readonly PendingEvent[]): readonly PendingEvent[] {
+  const at = held.findIndex((event) => !event.isInProgress && isBehindGap(event));
+  return held.toSpliced(at < 0 ? held.length : at, 0, ...gap);
+}
+
 /** The last stored events of the queue that lose nothing if they leave memory. */
 export function unloadableOf({ cursor }: KeyQueue): PendingEvent[] {
   const events: PendingEvent[] = [];

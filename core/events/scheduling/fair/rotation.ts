@@ -107,13 +107,17 @@ export class Rotation<Work> {
   /** The lane that is next. It may turn out to be empty. */
   first(elapsedMs: number): OpenLane<Work> | null {
     for (const list of this.#listed) {
-      for (let lane = list.first; lane !== undefined; lane = list.first) {
-        const limit = this.limitOf(lane.tenant, elapsedMs);
-        if (limit === null) return lane;
-        this.hold(lane, limit === 'perTenant.perSecond' ? this.#rates.nextMsOf(lane.tenant, elapsedMs) : Infinity);
-      }
+      for (let lane = list.first; lane !== undefined; lane = list.first) if (this.admit(lane, elapsedMs)) return lane;
     }
     return null;
+  }
+
+  /** Whether its tenant is within its limits. If not, it holds the lane. */
+  admit(lane: OpenLane<Work>, elapsedMs: number): boolean {
+    const limit = this.limitOf(lane.tenant, elapsedMs);
+    if (limit !== null)
+      this.hold(lane, limit === 'perTenant.perSecond' ? this.#rates.nextMsOf(lane.tenant, elapsedMs) : Infinity);
+    return limit === null;
   }
 
   /** The limit that the tenant has reached, or null. */

@@ -13,6 +13,7 @@ import { isRun, Run } from './key-run.js';
 import { Timeline, titleOf } from './key-timeline.js';
 import { useAnswer, usePieces } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
+import { tenantText } from './tenants.js';
 import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem } from './widgets.js';
 
 const LIVE = { everyMs: 1000 };
@@ -118,11 +119,23 @@ function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCar
     const first = present.find((entry) => entry.pipeline === pipeline);
     const card = cards.find(({ name }) => name === pipeline);
     const holdUp = card?.state === 'paused' ? 'the pipeline is paused' : card?.stall?.detail;
+    const ofTenant = first?.reason === undefined ? tenantText(key, card?.tenants) : undefined;
     return [
       ...(first?.reason === undefined ? [] : [<Waiting key={pipeline} entry={first} />]),
       ...(first === undefined && holdUp !== undefined
         ? [<Item key={pipeline} tone="warn" pipeline={pipeline} title="New events wait" detail={holdUp} />]
         : []),
+      ...(ofTenant === undefined
+        ? []
+        : [
+            <Item
+              key={`${pipeline}/tenant`}
+              tone="warn"
+              pipeline={pipeline}
+              title="Its tenant has a backlog"
+              detail={ofTenant}
+            />,
+          ]),
       ...letters.map((letter) => (
         <Letter key={`${pipeline}/${fieldsOf(letter).id}`} {...{ pipeline, letter }} name={key} />
       )),

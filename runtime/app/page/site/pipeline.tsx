@@ -10,6 +10,7 @@ import { Findings, HealthBadge, isReader } from './health.js';
 import { Letters } from './letters.js';
 import { Keys, Parked, Unfinished } from './pipeline-lists.js';
 import { linkTo, type ViewProps } from './route.js';
+import { Tenants } from './tenants.js';
 import { Action, countText, durationText, Heading, Problem, rateText } from './widgets.js';
 
 const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };
@@ -121,8 +122,9 @@ function Tabs({
   readonly pipeline: PipelineCard;
   readonly params: ViewProps['params'];
 }): JSX.Element {
-  const { name, running, retrying, delayed, parked, hasState, findings } = pipeline;
+  const { name, running, retrying, delayed, parked, hasState, findings, tenants } = pipeline;
   const tabs = [
+    ...(tenants === undefined ? [] : Object.entries({ tenants: tenants.length })),
     ...(isReader(pipeline) ? Object.entries({ running, retrying, delayed }) : []),
     ...(parked > 0 || params.tab === 'parked' ? Object.entries({ parked }) : []),
     ['failed', lettersText(pipeline)] as const,
@@ -147,6 +149,7 @@ function Tabs({
       {(tab === 'running' || tab === 'retrying' || tab === 'delayed') && (
         <Unfinished key={tab} pipeline={pipeline} kind={tab} />
       )}
+      {tab === 'tenants' && <Tenants tenants={tenants ?? []} />}
       {tab === 'parked' && <Parked pipeline={name} />}
       {tab === 'failed' && <Letters pipeline={name} />}
       {tab === 'state' && <Keys key={params.key} pipeline={pipeline} initial={params.key ?? ''} />}

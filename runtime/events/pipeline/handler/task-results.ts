@@ -7,6 +7,7 @@ import { checkKeyLength } from '../../../../core/events/state/state-pages.ts';
 import { parseRequest } from '../../../../core/events/task-requests/request-setting.ts';
 import { type Lineage, orderText } from '../../../../core/events/tasks/lineage.ts';
 import { type EndedTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
+import { STAMPS_PER_MS } from '../../../../core/events/tenants/lane.ts';
 import type { Clock, Handler, Handling } from '../../../../core/hooks/steps.ts';
 import type { TaskOutcome } from '../../../../core/hooks/tasks.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -16,7 +17,7 @@ let lastOrder = 0;
 
 /** Grows with each call on this thread, and with the time across threads and restarts. */
 export function nextOrder(clock: Clock): string {
-  lastOrder = Math.max(lastOrder + 1, Math.floor(clock.now()) * 1000);
+  lastOrder = Math.max(lastOrder + 1, Math.floor(clock.now()) * STAMPS_PER_MS);
   return orderText(lastOrder);
 }
 

@@ -400,8 +400,7 @@ export class Intake {
     await store.mirror.catchUp('takeover');
     const stored = Object.keys(store.mirror.counts.partitions).map(Number);
     const partitions = subscription.hasAssignments ? [...wanted.keys()] : stored;
-    const oldestOf = (partition: number) => [partition, this.feed.oldestIn(partition, seams.clock.now())] as const;
-    const oldest = new Map(await store.mirror.whenReady(() => partitions.map(oldestOf)));
+    const oldest = await store.mirror.whenReady(() => this.feed.firstWorkIn(partitions, seams.clock.now()));
     const found = { offsets: await offsets, oldestIn: (partition: number) => oldest.get(partition) ?? [] };
     const leftovers = await guard?.recordStart(partitions, found, this.settings);
     await store.mirror.whenReady(() => {

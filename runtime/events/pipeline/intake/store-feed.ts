@@ -45,6 +45,8 @@ const EXPIRY_STEP_MS = 10_000;
 const OLD_ENTRIES_MAX = 200;
 /** A cancel reads this many of its key's events in the backlog. It drops the others when they come up. */
 const CANCEL_MAX = 1000;
+/** The first events of so many lanes are recorded, to find one that ends the process. */
+const LANES_MAX = 256;
 const WARNINGS_MAX = 10;
 
 interface StoreFeedOptions {
@@ -191,13 +193,21 @@ export class StoreFeed {
     }
   }
 
-  /** The ids of a partition's oldest work that is due, among its waiting events and its timers. */
-  oldestIn(partition: number, nowMs: number): string[] {
+  /** By partition: the ids of the stored work that starts first. In a backlog, that need not be the oldest. */
+  firstWorkIn(partitions: readonly number[], nowMs: number): ReadonlyMap<number, readonly string[]> {
+    const found = new Map(partitions.map((partition) => [partition, this.#oldestIn(partition, nowMs)]));
+    for (const { home, at } of this.#read(({ backlog }) =>
+      backlog.lanes.firstRound((one) => found.has(one), LANES_MAX),
+    ))
+      found.get(home)?.push(`ranked ${at}`);
+    return found;
+  }
+
+  #oldestIn(partition: number, nowMs: number): string[] {
     const first = (kind: DueKind) =>
       this.#read((records) => records.due(kind, partition, { limit: 1 })).find(({ dueMs }) => dueMs <= nowMs);
     const queued = this.#read((records) => records.queued(partition)).find((one) => storedEventOf(one).dueMs <= nowMs);
-    const ranked = this.#read(({ backlog }) => backlog.placesIn(partition).next().value);
-    const [waiting, timer] = [queued?.id ?? ranked?.id ?? first('delayed')?.name, first('timer')];
+    const [waiting, timer] = [queued?.id ?? first('delayed')?.name, first('timer')];
     const ended = this.#options.store.mirror.read(({ tasks }) =>
       tasks.timed('outcome', partition, { from: '', limit: 1 }),
     );
@@ -299,19 +309,15 @@ export class StoreFeed {
     return this.cancelBacklog(events) > 0 || events.length === CANCEL_MAX;
   }
 
+  /** Copies of a key's first events that are only in the backlog. */
+  queuedOf(key: string, limit: number): PendingEvent[] {
+    return this.backlog.eventsOf(key, limit).map(({ stored }) => copyOf(stored, 'join'));
+  }
+
   /** Copies of a key's delayed events that the scheduler does not have, the earliest first. */
   delayedOf(key: string): PendingEvent[] {
-    const counts = new StatusCounts();
     const entries = this.#options.store.delayedOf(key, ({ partition, id }) => !this.#taken.get(partition)?.has(id));
-    const events = entries.map((entry) => {
-      const event = new PendingEvent(entry.partition, null);
-      const stored = storedEventOf(entry);
-      counts.store(event, stored);
-      counts.move(event, 'delay');
-      event.dueMs = stored.dueMs;
-      return event;
-    });
-    return events.sort((a, b) => a.dueMs - b.dueMs);
+    return entries.map((entry) => copyOf(storedEventOf(entry), 'delay')).sort((a, b) => a.dueMs - b.dueMs);
   }
 
   /** The earliest delayed events that the scheduler does not have. */
@@ -457,4 +463,12 @@ export class StoreFeed {
   #read<Result>(use: (records: KeyStore) => Result): Result {
     return this.#options.store.mirror.read(use);
   }
+}
+
+function copyOf(stored: StoredEvent, input: 'delay' | 'join'): PendingEvent {
+  const [event, counts] = [new PendingEvent(stored.home, null), new StatusCounts()];
+  counts.store(event, stored);
+  counts.move(event, input);
+  event.dueMs = stored.dueMs;
+  return event;
 }

@@ -16,10 +16,13 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
+import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
+import { describeTenant, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
 import type { ParkedKey, ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { type LateTimers, lateTimersOf, type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
+import { tenantOf } from '../../../../core/events/tenants/lane.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { presentEntries } from '../../../../core/events/timeline/present.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
@@ -46,6 +49,7 @@ import { TaskRequests } from '../task-requests/task-requests.ts';
 import { taskCountsOf, taskStatusOf, UNDECLARED } from '../tasks/task-status.ts';
 import { Tasks } from '../tasks/tasks.ts';
 import { fairnessOf } from '../tenants/fairness.ts';
+import { waitingTenants } from '../tenants/tenant-status.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -237,20 +241,35 @@ export class Sink implements IntakeReader {
   presentOf(key: string): readonly TimelineEntry[] {
     const { pipeline, seams } = this.#options;
     const { parkedKeys: parked } = this;
-    const held = this.#scheduler.pendingOf(key, PRESENT_MAX);
+    const held = withGap(this.#scheduler.pendingOf(key, PRESENT_MAX), this.intake.feed.queuedOf(key, PRESENT_MAX));
     const events = [...held, ...this.intake.feed.delayedOf(key)].slice(0, PRESENT_MAX);
     if (events.length === 0) return [];
-    const holdUp = this.isPaused ? 'the pipeline is paused' : (this.stall()?.detail ?? null);
+    const [ofTenant] = this.#tenants(tenantOf(key))?.map(describeTenant) ?? [];
+    const holdUp = this.isPaused ? 'the pipeline is paused' : (this.stall()?.detail ?? ofTenant ?? null);
     return presentEntries({ pipeline, key, nowMs: Math.floor(seams.clock.now()), events, parked, holdUp });
+  }
+
+  /** Null unless tenants take turns. */
+  #tenants(only?: string): readonly TenantStatus[] | null {
+    const { handler, runner, seams } = this.#options;
+    const { intake, tasks, isPaused } = this;
+    if (handler.limits.perTenant === undefined || runner.order !== 'key') return null;
+    return (
+      intake.store.mirror.attempt(() =>
+        waitingTenants({ intake, tasks, runner, isPaused }, momentOf(seams.clock), only),
+      ) ?? []
+    );
   }
 
   status(): SinkStatus {
     this.intake.dropReassigned();
     const { runner, seams } = this.#options;
-    const { counts, stoppedPartitions, stored } = this.#scheduler;
+    const { counts, stoppedPartitions, stored, fair, index } = this.#scheduler;
     const { slots, running, meanMs, inner } = runner.load;
     const { feed, storeBytes } = this.intake;
     const { keys, timers, delayed, problems } = feed.counts;
+    const tenants = this.#tenants();
+    const readAheadProblem = fair !== null && index.wanted > 0 ? this.#committer.index.problem : null;
     return {
       inFlight: this.inFlight,
       slots,
@@ -269,6 +288,8 @@ export class Sink implements IntakeReader {
         isPaused: this.isPaused,
         requestProblem: this.requests?.problem ?? null,
       }),
+      ...(tenants && { tenants }),
+      ...(readAheadProblem && { readAheadProblem }),
       lateTimers: this.lateTimers(),
       storeBytes,
       oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),

@@ -1,5 +1,6 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
+import type { TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { ParkedKey } from '../../../../core/events/scheduling/scheduler.ts';
 import type { LateTimers, Stall } from '../../../../core/events/scheduling/stall.ts';
 import type { GeneratorState } from '../../../ensemble/admin/metrics/runtime-report.ts';
@@ -52,6 +53,10 @@ export interface SinkStatus {
   readonly timers: number;
   /** Absent if the handler declares no tasks, and none are stored. */
   readonly tasks?: TasksStatus;
+  /** The ten tenants with the most waiting work, in that order. Absent without `limits.perTenant`. */
+  readonly tenants?: readonly TenantStatus[];
+  /** Why the pipeline cannot read ahead, so that tenants and priorities wait in the order of the topic. Absent if it can. */
+  readonly readAheadProblem?: string;
   /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
   readonly splitKeys?: number;
   /** Keys with the label `problem`, which need attention. Absent if there are none. */

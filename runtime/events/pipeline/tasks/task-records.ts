@@ -28,7 +28,7 @@ export function valueRecordsOf(chars: number): number {
 }
 
 export type TaskIntake = StoreView &
-  Pick<Intake, 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads'>;
+  Pick<Intake, 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads' | 'settings'>;
 
 /** A change of a task that is committed by itself. */
 export interface TaskWrite {
@@ -142,7 +142,9 @@ export class TaskRecords implements CommitPart {
     const place = { ref, home: partition, key, name, load: this.#intake.loadOf(partition).id };
     this.#lastRefs.set(draft, lastRefs.set(range.from, ref));
     const dueMs = task.request && task.timeoutMs ? Math.ceil(task.request.sentMs + task.timeoutMs) : 0;
-    const added: StoredTask = { ...task, ...place, status: replaces ? 'blocked' : 'ready', attempt: 1, dueMs };
+    const { priority: _, ...unranked } = task.lineage;
+    const lineage = this.#intake.settings.fairness?.priorities ? task.lineage : unranked;
+    const added: StoredTask = { ...task, ...place, lineage, status: replaces ? 'blocked' : 'ready', attempt: 1, dueMs };
     if (imported === undefined) return put(added, draft);
     const { hasEnded, value, ...progress } = imported;
     // Its outcome follows the events that this topic has now. An open task may have run where it came from.

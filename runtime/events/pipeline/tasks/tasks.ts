@@ -87,6 +87,8 @@ export class Tasks {
     const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
     const queue = new TaskQueue({
       ...sent.options,
+      read: (use) => this.#read(use),
+      isOwn: this.#isOwn,
       firstIn: (home, from) => this.#read((index) => index.firstReady(home, from)),
       firstOf: (key) =>
         this.#erasing?.has(key) ? null : this.#read((index) => index.firstReadyOf(key, isBusy, this.#isOwn)),
