@@ -50,7 +50,7 @@ export interface TaskContext<State = unknown> {
   readonly state?: State | undefined;
   /** Reads the key's entries, if the handler declares them. */
   readonly entries: Entries;
-  /** Adds a JSON chunk to the key's stream. */
+  /** Adds a JSON chunk to the key's stream, for `runtime.stream`. It returns at once, and does nothing once this attempt is over. */
   readonly write: (chunk: unknown) => void;
   /** Stores JSON for the next attempt, and resolves once that is durable. Rejects if this attempt is over. */
   readonly checkpoint: (value: unknown) => Promise<void>;
@@ -60,7 +60,7 @@ export interface TaskContext<State = unknown> {
 
 /** Why a task has no result. It has the name, message, stack and causes of what was thrown, but not its class. */
 export interface TaskError extends Error {
-  /** `timeout`, `cancelled`, `crashed`, `invalid-result`, a request's reason, or the `code` of the thrown error. */
+  /** `timeout`, `cancelled`, `crashed`, `invalid-result`, `write-refused`, a request's reason, or the `code` of the thrown error. */
   readonly code?: string | number;
   /** True if an attempt may have taken effect: it was aborted or interrupted, or its result could not be stored. */
   readonly isUncertain: boolean;

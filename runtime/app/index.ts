@@ -21,6 +21,7 @@ export type { TenantStatus } from '../../core/events/scheduling/fair/waiting-ten
 export type { KeyChange } from '../../core/events/state/key-record.ts';
 export type { SetStateOptions } from '../../core/events/state/set-state.ts';
 export type { CountOptions, KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
+export type { StreamChunk, StreamOptions } from '../../core/events/streams/stream-reader.ts';
 export type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 export {
   type DataOf,

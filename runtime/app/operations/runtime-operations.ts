@@ -14,6 +14,7 @@ import { type CancelSelection, checkSelection } from '../../../core/events/sched
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../../core/events/state/set-state.ts';
 import type { CountOptions, KeyEntry, StatesOptions } from '../../../core/events/state/state-pages.ts';
+import type { StreamChunk, StreamOptions } from '../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import type { RedriveOptions } from '../../events/pipeline/dead-letters/redrive.ts';
@@ -21,7 +22,9 @@ import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
 import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
+import { filter } from '../../kit/rxjs.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
+import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
@@ -165,6 +168,43 @@ export abstract class Operations {
    */
   stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
     return this.observe('stateChanges', { pipeline, key }) as Observable<State | undefined>;
+  }
+
+  /**
+   * Emits what a key's tasks `write`, once it is committed, until you unsubscribe. Cold. Continues across reloads, and completes when the
+   * pipeline is removed or closed. A remote one reconnects instead, without a gap or a duplicate.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const create = () => ({ handle: () => ({ tasks: { answer: {} } }), runTask: (_, { write }) => write('hello') });
+   * const chat = await testTopology({ pipelines: [{ name: 'chat', topic: 'chat', handler: defineHandler({ name: 'chat', tasks: true, create }) }] });
+   * const seen = [];
+   * chat.stream('chat', 'ada').subscribe(({ data }) => seen.push(data));
+   * await chat.publish('chat', { type: 'ask', partitionkey: 'ada' });
+   * seen; // → ['hello', 'done']
+   * await chat.close();
+   */
+  stream<Data = unknown>(pipeline: string, key: string, { after }: StreamOptions = {}): Observable<StreamChunk<Data>> {
+    const items$ = this.observe('stream', { pipeline, key, after: after || null });
+    return items$.pipe(filter((item): item is StreamChunk<Data> => item.type !== 'start'));
+  }
+
+  /**
+   * Responds to a browser's `EventSource` with a key's stream: one server-sent event for each chunk, as JSON. It continues after the
+   * request's `Last-Event-ID`, or else its query parameter `after`. Check first that the user may read this key.
+   * @throws RangeError like `stream`. With a remote runtime, the response's body fails instead
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const handler = defineHandler({ name: 'chat', tasks: true, create: () => ({ handle: () => {} }) });
+   * const chat = await testTopology({ pipelines: [{ name: 'chat', topic: 'chat', handler }] });
+   * const response = chat.streamResponse('chat', 'ada', new Request('http://localhost/answers'));
+   * response.headers.get('content-type'); // → 'text/event-stream'
+   * await chat.close();
+   */
+  streamResponse(pipeline: string, key: string, request: Request): Response {
+    return streamResponseOf(request, (after) => this.observe('stream', { pipeline, key, after }));
   }
 
   /**

@@ -146,6 +146,15 @@ const operations = {
 };
 
 const feeds = {
+  stream: feed(
+    { pipeline, key, after: optional(text()) },
+    {
+      subject: ({ pipeline }) => `a stream of pipeline ${pipeline}`,
+      run: ({ pipeline, key, after }, { pipelines }) => pipelines.keys.stream(pipeline, key, after),
+      resume: (params, { id }) => ({ ...params, after: id }),
+    },
+  ),
+
   stateChanges: feed(
     { pipeline, key },
     {

@@ -16,6 +16,7 @@ import type { EnterContexts } from './call-contexts.ts';
 import { checkState, type LoadedHandler } from './call-handler.ts';
 import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain, MainCall } from './main-calls.ts';
+import { TaskWrites } from './task-writes.ts';
 
 export interface StartTask {
   readonly type: 'start task';
@@ -24,6 +25,8 @@ export interface StartTask {
   /** Its key's record, and its checkpoint. */
   readonly record: string | null;
   readonly resumed: string;
+  /** Whether an earlier attempt has written to the stream. */
+  readonly hasWritten: boolean;
   /** Its values of the hook `callContext`. */
   readonly contexts?: readonly unknown[] | undefined;
 }
@@ -31,7 +34,6 @@ export interface StartTask {
 export type TaskMessage = StartTask | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
 
 export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = { name: 'task ended' };
-export const CHECKPOINT: MainCall<{ readonly callId: number; readonly text: string }, void> = { name: 'checkpoint' };
 
 interface TaskCallsOptions {
   readonly loaded: LoadedHandler;
@@ -42,6 +44,7 @@ interface TaskCallsOptions {
 
 interface TaskCall {
   readonly controller: AbortController;
+  readonly writes: TaskWrites;
   stopTimer: () => void;
   /** Replaces what the call returns after an abort. */
   aborted: AttemptEnd | null;
@@ -78,13 +81,19 @@ export class TaskCalls {
       const why = `took longer than ${timeoutMs} ms`;
       this.#abort(callId, new DOMException(`the task ${why}`, 'TimeoutError'), attemptFailure('timeout', why));
     });
-    this.#calls.set(callId, { controller, stopTimer, aborted: null });
-    void this.#call(message, controller.signal)
+    const writes = new TaskWrites(callId, this.#callMain, (error) => this.#abort(callId, error, unstored(error)));
+    if (message.hasWritten) writes.reset();
+    this.#calls.set(callId, { controller, writes, stopTimer, aborted: null });
+    void this.#call(message, controller.signal, writes)
       .then(returned, thrown)
       .then((end) => this.#end(callId, end));
   }
 
-  async #call({ callId, task, record, resumed, contexts }: StartTask, signal: AbortSignal): Promise<unknown> {
+  async #call(
+    { task, record, resumed, contexts }: StartTask,
+    signal: AbortSignal,
+    writes: TaskWrites,
+  ): Promise<unknown> {
     const { loaded, enter } = this.#options;
     const { handler } = loaded;
     const { id, name, key, attempt } = task;
@@ -96,23 +105,13 @@ export class TaskCalls {
       state: await checkState(loaded.state, parseKeyRecord(record).state, what),
       entries: loaded.declares?.entries ? entriesOf(key, this.#callMain) : UNDECLARED_ENTRIES,
       resumed: valueIn(resumed),
-      checkpoint: (value) => this.#checkpoint(callId, value),
-      write: () => {
-        throw new NonRetryableError('this version has no streams');
-      },
+      checkpoint: writes.checkpoint,
+      write: writes.write,
     };
     signal.throwIfAborted();
     if (handler.runTask === undefined) throw new NonRetryableError('the handler has no runTask');
     const run = (): unknown => handler.runTask?.({ name, key, data: valueIn(task.data) }, context);
     return await (contexts && enter ? enter(contexts, run) : run());
-  }
-
-  #checkpoint(callId: number, value: unknown): Promise<void> {
-    const store = async () =>
-      await this.#callMain(CHECKPOINT, { callId, text: taskValueText(value, 'the checkpoint') });
-    const stored = store();
-    stored.catch(() => {}); // a forgotten `await` must not end the program at its next stop
-    return stored;
   }
 
   #abort(callId: number, reason: Error, end: AttemptEnd): void {
@@ -129,8 +128,15 @@ export class TaskCalls {
     if (call === undefined) return;
     this.#calls.delete(callId);
     call.stopTimer();
-    this.#callMain(TASK_ENDED, { callId, end: call.aborted ?? end }).catch(() => {}); // closed
+    call.writes.close(() => {
+      const { failure } = call.writes;
+      this.#callMain(TASK_ENDED, { callId, end: call.aborted ?? (failure ? unstored(failure) : end) }).catch(() => {}); // closed
+    });
   }
+}
+
+function unstored({ message }: Error): AttemptEnd {
+  return attemptFailure('write-refused', message);
 }
 
 function returned(value: unknown): AttemptEnd {

@@ -16,6 +16,7 @@ import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinis
 import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
 import { dueMsOf } from '../../../../core/events/state/key-record.ts';
 import {
+  type DueEntry,
   type DueKind,
   type KeyStore,
   olderKeyOf,
@@ -30,6 +31,7 @@ import {
   storedEventOf,
   type WaitingEntry,
 } from '../../../../core/events/state/record-format.ts';
+import { batchesExpiringWith } from '../../../../core/events/streams/stream-notes.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
@@ -366,16 +368,21 @@ export class StoreFeed {
     const nowMs = seams.clock.now();
     if (joined.length > 0 || nowMs < this.#expiryMs) return joined;
     const expired: StoreRecord[] = [];
+    const unfinished: [partition: number, DueEntry][] = [];
     const { note } = this.#cursors;
     note.take(
       nowMs,
       () => max - expired.length,
       (partition, entry) => {
-        for (const name of this.#read((records) => records.expiring(entry)).slice(0, max - expired.length))
+        const room = max - expired.length;
+        const batches = this.#read((records) => batchesExpiringWith(records, entry.name, room));
+        if (batches.length === room) unfinished.push([partition, entry]);
+        for (const name of [...batches, ...this.#read((records) => records.expiring(entry))].slice(0, room))
           expired.push({ type: 'note', partition, name, text: null, expiresMs: 0 });
       },
       () => expired.length >= max,
     );
+    for (const [partition, { at, dueMs }] of unfinished) note.rewind(partition, at, dueMs);
     this.#expiryMs = note.nextMs + (note.nextMs > nowMs ? EXPIRY_STEP_MS : 0);
     return expired;
   }

@@ -3,6 +3,7 @@
  * One that writes calls `lock.checkNotHeld` first.
  */
 
+import type { Observable } from 'rxjs';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
@@ -12,11 +13,13 @@ import { type CancelSelection, checkSelection } from '../../../../core/events/sc
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
 import type { CountOptions } from '../../../../core/events/state/state-pages.ts';
+import type { StreamItem } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { countStates } from '../labels/count-states.ts';
 import { logsFor, writerOf } from '../lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
 import type { KeyStates } from '../state/key-states.ts';
+import { followStream } from '../streams/follow-stream.ts';
 import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
 
@@ -54,6 +57,12 @@ export class KeyOperations {
     );
     const startOf = (ref: string) => handling.stages.sink?.sink.tasks?.attempts.startOf(ref);
     return await states.query((records) => taskPageOf(records, request, startOf));
+  }
+
+  /** @internal See `Runtime.stream`. */
+  stream(pipeline: string, key: string, after: string | null): Observable<StreamItem> {
+    if (typeof key !== 'string') throw new TypeError(`expected a string as the key, found ${typeof key}`);
+    return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock);
   }
 
   /** See `Runtime.timeline`. */

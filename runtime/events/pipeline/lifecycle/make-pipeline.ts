@@ -364,6 +364,7 @@ async function makeSink(
     letters,
     replies: repliesOf(checked, topic, services),
     peers: peersOf(services),
+    hasStreamReader: (key) => services.keyStates.get(pipeline)?.hasStreamReader(key) === true,
     timeline: new TimelineWriter(services.timeline, store),
     hooks,
     seams,

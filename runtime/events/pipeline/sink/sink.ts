@@ -84,6 +84,7 @@ interface SinkOptions {
   readonly letters: DeadLetters;
   readonly replies: Replies;
   readonly peers: RequestPeers;
+  readonly hasStreamReader: (key: string) => boolean;
   readonly timeline: TimelineWriter;
   readonly hooks: HookTable;
   readonly seams: Seams;

@@ -4,14 +4,17 @@
  * Everything comes from the store of keys, which first catches up with the topic where processes share the pipeline.
  */
 
+import type { Observer } from 'rxjs';
 import type { EntriesOptions } from '../../../../core/events/entries/entries.ts';
 import { type StateView, shownState, viewedKey } from '../../../../core/events/entries/state-view.ts';
 import { type EntryPage, keyOfEntryRecord, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import { type KeyRecord, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { KeyEntry, StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
+import { keyOfStreamRecord } from '../../../../core/events/streams/stream-notes.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { PipelineStore } from './pipeline-store.ts';
@@ -46,6 +49,7 @@ interface Watcher {
 export class KeyStates {
   readonly #pipeline: string;
   readonly #watchers = new Map<string, Set<Watcher>>();
+  readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
   readonly #ending = sharedAbort();
   #store: PipelineStore;
   #view: StateView | undefined;
@@ -64,6 +68,8 @@ export class KeyStates {
     const isOtherStore = store !== this.#store;
     const sendAll = (): void => {
       for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
+      if (this.#streamReaders.size > 0) this.#follow();
+      for (const readers of this.#streamReaders.values()) for (const reader of readers) reader.next('removed');
     };
     // A key that changes its partition has two records in one commit, so the store says which one counts.
     const changed = new Set<string>();
@@ -84,6 +90,7 @@ export class KeyStates {
     this.#stopListening();
     this.#stopListening = store.listen({
       onRecord: (record) => {
+        if (this.#streamReaders.size > 0) this.#wakeStreamReaders(record);
         if (this.#watchers.size === 0) return;
         const key = record.type === 'key' ? record.key : view === undefined ? null : keyOfEntryRecord(record);
         if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
@@ -125,9 +132,35 @@ export class KeyStates {
       return () => {
         watchers.delete(watcher);
         if (watchers.size === 0) this.#watchers.delete(key);
-        if (this.#watchers.size === 0) this.#stopFollowing();
+        if (this.#watchers.size + this.#streamReaders.size === 0) this.#stopFollowing();
       };
     });
+  }
+
+  /** @internal Emits when the key's stream has grown, or may have lost a task. It ends like `stateOf$`. */
+  streamChanges$(key: string): Observable<'added' | 'removed'> {
+    return new Observable((subscriber) => {
+      if (this.#ending.signal.aborted) return subscriber.complete();
+      const readers = this.#streamReaders.get(key) ?? new Set();
+      this.#streamReaders.set(key, readers.add(subscriber));
+      this.#follow();
+      return () => {
+        readers.delete(subscriber);
+        if (readers.size === 0) this.#streamReaders.delete(key);
+        if (this.#watchers.size + this.#streamReaders.size === 0) this.#stopFollowing();
+      };
+    });
+  }
+
+  /** @internal */
+  hasStreamReader(key: string): boolean {
+    return this.#streamReaders.has(key);
+  }
+
+  #wakeStreamReaders(record: StoreRecord): void {
+    const key = keyOfStreamRecord(record);
+    if (key === null) return;
+    for (const reader of this.#streamReaders.get(key) ?? []) reader.next(record.text === null ? 'removed' : 'added');
   }
 
   /** The first keys that have the prefix and come after `after`, in key order. It reads only the records that fit into the page. */
@@ -211,12 +244,13 @@ export class KeyStates {
     for (const watcher of this.#allWatchers()) watcher.complete();
   }
 
-  /** @internal A reload may replace the store meanwhile. */
-  async query<Result>(use: (records: KeyStore) => Result): Promise<Result> {
+  /** @internal A reload may replace the store meanwhile. `local` does not ask what other processes have committed. */
+  async query<Result>(use: (records: KeyStore) => Result, scope?: 'local'): Promise<Result> {
     for (;;) {
       const store = this.#store;
       try {
-        return await store.query(() => store.mirror.read(use));
+        const read = (): Result => store.mirror.read(use);
+        return await (scope === 'local' ? store.mirror.whenReady(read) : store.query(read));
       } catch (error) {
         if (store === this.#store) throw error;
       }
@@ -256,7 +290,7 @@ export class KeyStates {
     this.#following = null;
   }
 
-  #allWatchers(): readonly Watcher[] {
-    return [...this.#watchers.values()].flatMap((watchers) => [...watchers]);
+  #allWatchers(): readonly Omit<Watcher, 'next'>[] {
+    return [...this.#watchers.values(), ...this.#streamReaders.values()].flatMap((watchers) => [...watchers]);
   }
 }

@@ -151,7 +151,8 @@ export class TaskAttempts {
     const { intake, records, sent, pipeline } = this.#options;
     const { callId, task } = attempt;
     const [record, resumed] = [intake.store.keys.committed(task.key), records.valueOf(task)];
-    attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed }, () =>
+    const hasWritten = records.streams.hasWritten(task);
+    attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, hasWritten }, () =>
       taskEvent(task, pipeline),
     );
     if (attempt.isRunning) this.#unsent.delete(attempt);

@@ -20,6 +20,8 @@ import { type Commit, type CommitPart, lettersOf } from '../commit/commit.ts';
 import type { Draft } from '../commit/draft.ts';
 import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
 
+/** Of the task, of the one that replaces it, and of its stream. */
+const END_RECORDS = 6;
 const HOLD_MS = 25;
 /** After a commit that was fenced. */
 const AGAIN_MS = 1000;
@@ -133,7 +135,7 @@ export class TaskOutcomes implements CommitPart {
   }
 
   countOf(commit: Commit): number {
-    return takenBy(commit) === null ? 0 : 3;
+    return takenBy(commit) === null ? 0 : END_RECORDS;
   }
 
   addRecords(commit: Commit, draft: Draft): void {
@@ -165,7 +167,7 @@ export class TaskOutcomes implements CommitPart {
     const { records, clock } = this.#options;
     const add = (stored: StoredTask, draft: Draft): void => records.end(stored, held, 'ended', draft);
     this.#unsent.delete(held);
-    records.write(held.task, { count: 3 + valueRecordsOf(charsOf(held)), isRetried: true, add }, () => {
+    records.write(held.task, { count: END_RECORDS + valueRecordsOf(charsOf(held)), isRetried: true, add }, () => {
       if (this.#held.get(held.task.ref) !== held) return;
       this.#unsent.add(Object.assign(held, { pending: null, commitAtMs: clock.elapsedMs() + AGAIN_MS }));
     });

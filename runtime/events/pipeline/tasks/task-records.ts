@@ -21,6 +21,7 @@ import {
 import { addressOf, type Commit, type CommitPart, type Commits, type RecordWriter } from '../commit/commit.ts';
 import type { Draft } from '../commit/draft.ts';
 import type { Intake, StoreView } from '../intake/intake.ts';
+import type { StreamWriter } from '../streams/stream-writer.ts';
 
 /** What a value of so many characters counts for in a transaction: more than its pieces, which also bounds the transaction's size. */
 export function valueRecordsOf(chars: number): number {
@@ -40,12 +41,14 @@ export interface TaskWrite {
 }
 
 export class TaskRecords implements CommitPart {
+  readonly streams: StreamWriter;
   readonly #intake: TaskIntake;
   readonly #commits: Pick<Commits, 'add'>;
   /** For each draft: by the start of a name's refs, the last one that it has used. */
   readonly #lastRefs = new WeakMap<Draft, Map<string, string>>();
 
-  constructor(intake: TaskIntake, commits: Pick<Commits, 'add'>) {
+  constructor(intake: TaskIntake, commits: Pick<Commits, 'add'>, streams: StreamWriter) {
+    this.streams = streams;
     this.#intake = intake;
     this.#commits = commits;
   }
@@ -110,6 +113,7 @@ export class TaskRecords implements CommitPart {
   end(stored: StoredTask, { task, end }: EndedTask, status: 'ended' | 'dead' | 'taken', draft: Draft): void {
     const next = taskIn(draft.noteOf(nextRef(task.ref)));
     if (next?.status === 'blocked') this.update({ ...next, status: 'ready' }, {}, draft);
+    this.streams.end(task, end.type, draft);
     if (status === 'taken') return this.take(stored, status, draft);
     putNote(task, valueNameOf(task.ref), endText(end), draft);
     put({ ...task, status, hasValue: true }, draft);

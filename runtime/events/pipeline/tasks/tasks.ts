@@ -33,10 +33,11 @@ import type { CommitPart, Commits } from '../commit/commit.ts';
 import type { MainServices } from '../handler/main-calls.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SentTasks } from '../handler/sent-tasks.ts';
-import { CHECKPOINT } from '../handler/task-calls.ts';
+import { CHECKPOINT, WRITE } from '../handler/task-writes.ts';
+import { StreamWriter } from '../streams/stream-writer.ts';
 import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
-import { type TaskIntake, TaskRecords, valueRecordsOf } from './task-records.ts';
+import { type TaskIntake, TaskRecords, type TaskWrite, valueRecordsOf } from './task-records.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
@@ -51,6 +52,7 @@ interface TasksOptions {
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
   readonly main: MainServices;
+  readonly hasStreamReader: (key: string) => boolean;
   readonly commits: Pick<Commits, 'add'>;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -81,8 +83,8 @@ export class Tasks {
   #suspectsMs = 0;
 
   constructor(options: TasksOptions) {
-    const { intake, sent, main, commits, seams, signal, onChange } = options;
-    const records = new TaskRecords(intake, commits);
+    const { intake, sent, commits, seams, signal } = options;
+    const records = new TaskRecords(intake, commits, new StreamWriter(intake, options.hasStreamReader));
     const outcomes = new TaskOutcomes({ ...options, records, clock: seams.clock });
     const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
     const queue = new TaskQueue({
@@ -108,20 +110,35 @@ export class Tasks {
       outcomes,
       onFree: ({ ref }) => this.#freed.add(ref),
     });
-    main.serve(CHECKPOINT, ({ callId, text }) => {
-      const count = 2 + valueRecordsOf(text.length);
-      const stored = this.attempts.write(callId, {
-        count,
-        add: (task, draft) => records.setCheckpoint(task, text, draft),
-      });
-      onChange();
-      return stored;
-    });
+    this.#serveWrites();
     const stop = intake.store.listen({
       onRecord: (record) => this.#onRecord(record),
       onLoaded: () => this.#startOver(),
     });
     signal.addEventListener('abort', stop, { once: true });
+  }
+
+  #serveWrites(): void {
+    const { main, onChange } = this.#options;
+    const { streams } = this.#records;
+    const store = (callId: number, text: string, add: TaskWrite['add']): Promise<void> => {
+      const stored = this.attempts.write(callId, { count: 3 + valueRecordsOf(text.length), add });
+      onChange();
+      return stored;
+    };
+    main.serve(CHECKPOINT, ({ callId, text, kept }) =>
+      store(callId, text, (task, draft) => {
+        this.#records.setCheckpoint(task, text, draft);
+        if (kept !== null) streams.keep(task, kept, draft);
+      }),
+    );
+    main.serve(WRITE, async ({ callId, lines }) => {
+      let sequence = 0;
+      await store(callId, lines ?? '', (task, draft) => {
+        sequence = lines === null ? streams.reset(task, draft) : streams.write(task, lines, draft);
+      });
+      return sequence;
+    });
   }
 
   /** Whether no call runs, and every outcome is committed. */

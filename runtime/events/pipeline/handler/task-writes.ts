@@ -1,0 +1,111 @@
+/**
+ * What one attempt of a task stores, on the handler's own thread: chunks and checkpoints, in the order of their calls (E201).
+ *
+ * One write is on its way at a time, and chunks gather behind it. So batches grow with the load, and after a refusal nothing follows that
+ * would leave a gap.
+ */
+
+import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { taskValueText } from '../../../../core/events/results/task-changes.ts';
+import type { ChunkPosition } from '../../../../core/events/streams/stream-notes.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
+import type { CallMain, MainCall } from './main-calls.ts';
+
+/** In characters of JSON. */
+const CHUNK_MAX = 1 << 20;
+const BATCH_CHARS = 200 << 10;
+const UNSTORED_MAX = 16 << 20;
+
+interface Checkpoint {
+  readonly callId: number;
+  readonly text: string;
+  /** The attempt's last chunk. */
+  readonly kept: ChunkPosition | null;
+}
+
+export const CHECKPOINT: MainCall<Checkpoint, void> = { name: 'checkpoint' };
+/** Null is a reset. It responds with the batch's sequence. */
+export const WRITE: MainCall<{ readonly callId: number; readonly lines: string | null }, number> = { name: 'write' };
+
+export class TaskWrites {
+  /** Why chunks were refused. */
+  failure: Error | null = null;
+  readonly #callId: number;
+  readonly #callMain: CallMain;
+  readonly #onFailure: (error: Error) => void;
+  readonly #queue = new SerialQueue();
+  /** The batch that is last in the queue, and not sent yet. */
+  #batch: { readonly lines: string[]; chars: number } | null = null;
+  #unstored = 0;
+  #last: ChunkPosition | null = null;
+  #isClosed = false;
+
+  constructor(callId: number, callMain: CallMain, onFailure: (error: Error) => void) {
+    this.#callId = callId;
+    this.#callMain = callMain;
+    this.#onFailure = onFailure;
+  }
+
+  /** Voids what earlier attempts wrote after their checkpoint. */
+  reset(): void {
+    void this.#queue.run(() => this.#send(null));
+  }
+
+  /** It does not throw once the attempt is over: the caller may be an event listener, and that would end the thread. */
+  readonly write = (chunk: unknown): void => {
+    if (this.#isClosed || this.failure !== null) return;
+    const line = taskValueText(chunk, 'the chunk', CHUNK_MAX) || 'null';
+    const chars = line.length + 1;
+    if (this.#unstored + chars > UNSTORED_MAX)
+      throw new NonRetryableError(
+        `more than ${UNSTORED_MAX} characters of chunks are not stored yet: await a checkpoint from time to time`,
+      );
+    if (this.#batch === null || this.#batch.chars + chars > BATCH_CHARS) this.#batch = this.#addBatch();
+    this.#batch.lines.push(line);
+    this.#batch.chars += chars;
+    this.#unstored += chars;
+  };
+
+  readonly checkpoint = (value: unknown): Promise<void> => {
+    const stored = this.#checkpoint(value);
+    stored.catch(() => {}); // a forgotten `await` must not end the program at its next stop
+    return stored;
+  };
+
+  /** Takes nothing more. Calls back once all that it has taken is stored or refused. */
+  close(onStored: () => void): void {
+    this.#isClosed = true;
+    if (this.#queue.size === 0) onStored();
+    else void this.#queue.run(onStored);
+  }
+
+  async #checkpoint(value: unknown): Promise<void> {
+    if (this.#isClosed) throw new Error('this attempt of the task is over, so it can store nothing');
+    const text = taskValueText(value, 'the checkpoint');
+    this.#batch = null;
+    await this.#queue.run(() => {
+      if (this.failure !== null) throw this.failure;
+      return this.#callMain(CHECKPOINT, { callId: this.#callId, text, kept: this.#last });
+    });
+  }
+
+  #addBatch() {
+    const batch: { readonly lines: string[]; chars: number } = { lines: [], chars: 0 };
+    void this.#queue.run(async () => {
+      if (this.#batch === batch) this.#batch = null;
+      this.#last = { sequence: await this.#send(batch.lines.join('\n')), count: batch.lines.length };
+      this.#unstored -= batch.chars;
+    });
+    return batch;
+  }
+
+  async #send(lines: string | null): Promise<number> {
+    try {
+      if (this.failure === null) return await this.#callMain(WRITE, { callId: this.#callId, lines });
+    } catch (cause) {
+      this.failure = new Error('its chunks could not be stored: the log has the cause', { cause });
+      this.#onFailure(this.failure);
+    }
+    return 0;
+  }
+}
