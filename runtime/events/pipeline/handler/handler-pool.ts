@@ -10,6 +10,7 @@
  */
 
 import { createRequire } from 'node:module';
+import { availableParallelism } from 'node:os';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Piscina } from 'piscina';
 import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
@@ -34,6 +35,8 @@ import { serveWatches } from './watches.ts';
 
 /** A thread that takes longer to load its handler is ended. */
 const LOAD_TIMEOUT_MS = 20_000;
+/** One event can wake hundreds of idle handlers. More threads than this share a core, and get more time. */
+const LOADS_PER_CORE = 4;
 const THREAD_MODULE = new URL('./handler-thread.js', import.meta.url).href;
 
 /** The part of a handler's configuration that its pool needs. */
@@ -173,6 +176,9 @@ class TrialThread {
 
 const trials = new TrialThread();
 
+/** The threads that have not loaded their handlers yet. */
+const loading = new Set<PoolThread>();
+
 class PoolThread implements HandlerThread {
   readonly #parts: PoolParts;
   readonly #table: SharedTable;
@@ -198,7 +204,12 @@ class PoolThread implements HandlerThread {
       message: `took longer than ${LOAD_TIMEOUT_MS} ms to load; its thread was ended`,
       blames: 'all',
     } as const;
-    this.#timer = setTimeout(() => this.end(late), LOAD_TIMEOUT_MS);
+    let used = 0;
+    loading.add(this);
+    this.#timer = setInterval(() => {
+      used += Math.min(1, (LOADS_PER_CORE * availableParallelism()) / loading.size);
+      if (used >= 1) this.end(late);
+    }, LOAD_TIMEOUT_MS);
     parts.pool
       .run({ origin: parts.origin, port, memory: table.memory }, { transferList: [port], signal: this.#task.signal })
       .catch((error: unknown) => this.#onEnd(error));
@@ -243,6 +254,7 @@ class PoolThread implements HandlerThread {
         return serveWatches(message.port, this.#parts.watch);
       case 'loaded':
         this.#isLoaded = true;
+        loading.delete(this);
         this.#watchPulse();
         return this.#events.onLoaded(message.unit);
       case 'not loaded':
@@ -281,6 +293,7 @@ class PoolThread implements HandlerThread {
     // What it sent before it ended still counts.
     for (let last = this.#receive(); last !== null; last = this.#receive()) this.#onMessage(last);
     clearTimeout(this.#timer);
+    loading.delete(this);
     this.#port.close();
     if (this.#onClosed !== null) return this.#onClosed(null);
     if (parts.isClosed) return;
