@@ -27,4 +27,27 @@ t('it loads while another thread is blocked in a system call, and reports still 
   assert.is(stdout, 'true true\n');
 });
 
+t("libsql and Node.js's own SQLite continue each other's files, also after an exit without a close", async () => {
+  const place = makeTemporaryDirectory('engine');
+  const program = `import(${JSON.stringify(ENGINE)}).then(async ({ SqliteEngine }) => {
+    const engine = new SqliteEngine('.', 'write');
+    const text = (engine.read(1) ?? '') + 'ü\\0';
+    await engine.write(new Map([[1, text]]));
+    console.log(text, Object.keys(require.cache).some((path) => path.includes('libsql')));
+    process.exit();
+  })`;
+  const run = (...flags: string[]) =>
+    promisify(execFile)(process.execPath, [...flags, '-e', program], { cwd: place.path });
+  const hasOwn = process.versions.node.localeCompare('22.16', 'en', { numeric: true }) >= 0;
+  const withLibsql = hasOwn ? ['--no-experimental-sqlite'] : [];
+  try {
+    const outputs = [await run(...withLibsql), await run(), await run(...withLibsql)].map(
+      (one) => one.stdout + one.stderr,
+    );
+    assert.equal(outputs, ['ü\0 true\n', `ü\0ü\0 ${!hasOwn}\n`, 'ü\0ü\0ü\0 true\n']);
+  } finally {
+    place.remove();
+  }
+});
+
 t.run();
