@@ -72,5 +72,9 @@ export function feed<Shape extends Fields, Item>(
 type Run<Input, Result> = (params: Input, host: OperationHost, signal?: AbortSignal) => Result;
 
 function byAnyName<Input, Result>(run: Run<Input, Result>): Run<Input, Result> {
-  return (params, host, signal) => run(withCurrentNames(params, host.pipelines.config.pipelines), host, signal);
+  return (params, host, signal) => {
+    // `status` also responds before the pipelines have started, which a full disk can delay.
+    const isEmpty = Object.keys(params ?? {}).length === 0;
+    return run(isEmpty ? params : withCurrentNames(params, host.pipelines.config.pipelines), host, signal);
+  };
 }
