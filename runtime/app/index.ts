@@ -44,7 +44,7 @@ export type {
   ParkedEvent,
   PipelineStatus,
   PipelinesStatus,
-  TasksStatus,
+  LimiterStatus, TasksStatus,
 } from '../events/pipeline/status/pipeline-status.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';

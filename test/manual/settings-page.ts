@@ -78,7 +78,7 @@ const PIPELINES: readonly Group[] = [
     settings: HANDLING_SETTINGS,
   },
   { title: 'Retries', about: '`retry`:', settings: EVENT_RETRY_SETTINGS },
-  { title: 'Rate limits', about: '`limits` of a handler, and `limits.perKey`:', settings: pipeline.LIMIT_SETTINGS },
+  { title: 'Rate limits', about: '`limits` of a handler, its `perKey` and `perTenant`, and an entry of `limiters`:', settings: pipeline.LIMIT_SETTINGS },
   { title: 'Schemas of topics', about: 'An entry of `schemas`:', settings: TOPIC_SCHEMA_SETTINGS },
   { title: 'The timeline', about: 'The `timeline` section:', settings: pipeline.TIMELINE_SETTINGS },
 ];
@@ -196,6 +196,7 @@ const TABLES: Readonly<Record<string, string>> = {
   pipelines: 'pipelines',
   topics: 'a-topic',
   schemas: 'schemas-of-topics',
+  limiters: 'rate-limits',
   generator: 'steps',
   propagator: 'steps',
   operators: 'steps',

@@ -59,7 +59,7 @@ function events(folder: string, below: readonly string[]): ImportRule {
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics groups kafka log move schemas registry
   store labels tenants tasks state entries results task-requests streams operators scheduling timeline plan erase`;
 const PIPELINE_FOLDERS = `plugins schemas status effects topics handler config state source
-  intake dead-letters commit duplicates cancels timeline entries labels streams tasks tenants task-requests executor erase sink
+  intake dead-letters commit limiters duplicates cancels timeline entries labels streams tasks tenants task-requests executor erase sink
   operators requests lifecycle reload maintenance keys`;
 
 /** Narrows a folder's rule: each of its parts imports only itself and the parts before it. */

@@ -38,6 +38,7 @@ export interface FlowShape {
 export interface ConfigShape extends FlowShape {
   readonly strict?: boolean;
   readonly timeline?: { readonly keepMs: number };
+  readonly limiters?: Readonly<Record<string, unknown>>;
   /** Settings by name. */
   readonly ensemble: object;
   readonly znodes: Readonly<Record<string, string>>;

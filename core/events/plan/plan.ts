@@ -21,6 +21,7 @@ import { differences, isPlain, isSame } from './differences.ts';
 export type PlanStep =
   | { readonly type: 'set-strict'; readonly strict: boolean }
   | { readonly type: 'set-timeline'; readonly keepMs: number }
+  | { readonly type: 'set-limiter' | 'drop-limiter'; readonly limiter: string }
   | { readonly type: 'load-plugin'; readonly plugin: string }
   | { readonly type: 'create-znode'; readonly path: string }
   | { readonly type: 'open-topic'; readonly topic: string }
@@ -103,6 +104,7 @@ export function plan(question: PlanInput): Plan {
     steps: [
       ...(strict === (running.strict ?? false) ? [] : [{ type: 'set-strict', strict } as const]),
       ...(keepMs === (running.timeline?.keepMs ?? 0) ? [] : [{ type: 'set-timeline', keepMs } as const]),
+      ...limiterSteps(running, wanted),
       ...plugins.steps,
       ...znodeSteps(running, wanted),
       ...schemaSteps(running, wanted),
@@ -121,6 +123,12 @@ export function plan(question: PlanInput): Plan {
     ],
     untouched: wanted.pipelines.flatMap(({ name }) => (changed.has(name) ? [] : name)).sort(),
   };
+}
+
+function limiterSteps({ limiters: before = {} }: ConfigShape, { limiters: after = {} }: ConfigShape): PlanStep[] {
+  return Object.keys({ ...before, ...after })
+    .filter((limiter) => !isSame(before[limiter], after[limiter]))
+    .map((limiter) => ({ type: Object.hasOwn(after, limiter) ? 'set-limiter' : 'drop-limiter', limiter }));
 }
 
 function changeOf(old: PipelineShape, wanted: PipelineShape, edited: ReadonlySet<string>): PipelineChange | null {

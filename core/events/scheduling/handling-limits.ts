@@ -126,6 +126,14 @@ export class TokenBucket {
     this.#atMs = elapsedMs;
   }
 
+  /** A bucket with another rate, and as many of these tokens as it can hold. */
+  withRate(rate: Rate, elapsedMs: number): TokenBucket {
+    const bucket = new TokenBucket(rate, elapsedMs);
+    this.#fill(elapsedMs);
+    bucket.#tokens = Math.min(rate.burst, this.#tokens);
+    return bucket;
+  }
+
   /** Number of whole tokens. */
   available(elapsedMs: number): number {
     this.#fill(elapsedMs);

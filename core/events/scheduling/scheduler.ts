@@ -11,6 +11,7 @@
  * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
  */
 
+import type { LimiterMember } from './shared-limiter.ts';
 import { invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
@@ -48,6 +49,8 @@ const CLOCK_STEP_MS = 100;
 export interface SchedulerSettings {
   readonly topic: string;
   readonly limits: HandlingLimits;
+  /** The named limiter that its calls count against. */
+  readonly shared: LimiterMember | null;
   /** `partition`: all events of a partition are one queue. */
   readonly by: 'key' | 'partition';
   /** With so many delayed events outside the index, further ones are stored even if they are due soon. */
@@ -67,6 +70,7 @@ export interface SchedulerSettings {
 const DEFAULTS: SchedulerSettings = Object.freeze({
   topic: '',
   limits: NO_LIMITS,
+  shared: null,
   by: 'key',
   setAsideMax: 1000,
   hasTimes: true,
@@ -186,6 +190,10 @@ export class Scheduler {
   /** Null while ready queues start first come, first served. */
   get fair(): FairQueues | null {
     return this.#fair;
+  }
+
+  get shared(): LimiterMember | null {
+    return this.#settings.shared;
   }
 
   get parkedKeys(): readonly ParkedKey[] {
@@ -327,7 +335,7 @@ export class Scheduler {
       const queue = this.#fair === null ? this.#ready.peek() : this.#fair.peek(now);
       if (queue === 'again') continue;
       if (queue === undefined || this.#limiter.room(this.#active, now.elapsedMs) <= 0) return null;
-      if (this.#mayStart(queue, now)) return queue.cursor;
+      if (this.#mayStart(queue, now)) return this.#sharedFor(queue.cursor)?.room(now.elapsedMs) === 0 ? null : queue.cursor;
       this.#ready.shift();
       queue.isReady = false;
       this.#reschedule(queue);
@@ -801,6 +809,11 @@ export class Scheduler {
     return false;
   }
 
+  /** A `setState` calls no service. */
+  #sharedFor(event: PendingEvent | null): LimiterMember | null {
+    return event?.kind === 'set' ? null : this.shared;
+  }
+
   #isStopped({ partition, kind }: PendingEvent): boolean {
     return this.#stopped.size > 0 && kind !== 'set' && this.#stopped.has(partition);
   }
@@ -813,7 +826,7 @@ export class Scheduler {
     let { next } = first;
     if (next !== null && !first.isSolitary) {
       const limiter = this.#limiter;
-      const room = Math.min(max, limiter.room(this.#active, elapsedMs), limiter.roomOf(queue.key, elapsedMs));
+      const room = Math.min(max, limiter.room(this.#active, elapsedMs), limiter.roomOf(queue.key, elapsedMs), this.shared?.room(elapsedMs) ?? max);
       for (; next?.status === 'queued' && count < room; next = next.next) {
         if (next.isSolitary || next.partition !== first.partition || this.#isExpired(next, now)) break;
         this.#counts.move(next, 'start');
@@ -829,6 +842,7 @@ export class Scheduler {
     queue.active = count;
     this.#fair?.onStarted(queue, elapsedMs);
     this.#limiter.spend(queue.key, count, elapsedMs);
+    this.#sharedFor(first)?.onStarted(count, elapsedMs);
   }
 
   /** Its key waits until it has come back. */
@@ -906,6 +920,7 @@ export class Scheduler {
 
   /** Makes a queue ready, blocks it or forgets it, as its next event says. Every change of a queue ends here. */
   #reschedule(queue: KeyQueue): void {
+    this.shared?.setRunning(this.#active);
     if (queue.mayHaveSet) this.#letSetPass(queue);
     const { cursor: next } = queue;
     if (queue.isStoreDeferred) this.index.want(queue);

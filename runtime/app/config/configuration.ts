@@ -27,6 +27,7 @@ import {
   type PluginConfig,
   plainName,
   STEP_SETTINGS,
+  LIMIT_SETTINGS,
   TIMELINE_SETTINGS,
   TOPIC_SETTINGS,
 } from '../../events/pipeline/config/pipeline-config.ts';
@@ -75,6 +76,8 @@ export const SECTIONS = {
   pipelines: list(inPlace(written(PIPELINE_SETTINGS), {})),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
+  /** Limits that handlers, tasks and workflow steps share, by name. They count in each process. */
+  limiters: record(written(LIMIT_SETTINGS), plainName()),
   /** Records what happens to each key, for `runtime.timeline` and the web page. */
   timeline: derived(written(TIMELINE_SETTINGS)),
 };
@@ -88,6 +91,7 @@ export const LIVE_SECTIONS = [
   'topics',
   'pipelines',
   'schemas',
+  'limiters',
   'timeline',
 ] as const;
 
@@ -164,6 +168,7 @@ export interface Configuration
     Key<Sectioned, 'plugins', readonly (PluginUse | readonly [use: PluginUse, options: unknown])[]>,
     Key<Sectioned, 'propagator', Step>,
     Key<Sectioned, 'topics', Readonly<Record<string, TopicEntry>>>,
+    Key<Sectioned, 'limiters', Readonly<Record<string, Loose<ValuesOf<typeof LIMIT_SETTINGS>>>>>,
     Key<Sectioned, 'timeline', Loose<ValuesOf<typeof TIMELINE_SETTINGS>>>,
     Key<Sectioned, 'pipelines', readonly PipelineSettings[]>,
     Key<

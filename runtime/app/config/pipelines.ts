@@ -41,7 +41,7 @@ export function completePipelines(
   sections: Sections,
   origin: string,
   problems: ConfigProblem[],
-): Pick<Config, 'propagator' | 'topics' | 'pipelines'> {
+): Pick<Config, 'propagator' | 'topics' | 'pipelines' | 'limiters'> {
   const found: Problem[] = [];
   const known = new Map<string, TopicConfig>();
   const topicOf = (name: string): TopicConfig => {
@@ -50,6 +50,7 @@ export function completePipelines(
     return topic;
   };
   const names = new Set<string>();
+  const limiters = new Map(Object.entries(sections.limiters ?? {}).map(([name, given]) => [name, limitOf(given)]));
   const pipelines = (sections.pipelines ?? []).map((given, index) => {
     const key = `pipelines[${index}]`;
     // A missing name or topic is already a problem; the rest is still checked.
@@ -62,6 +63,7 @@ export function completePipelines(
     const propagator = (given.topic === undefined ? stepOf(given.propagator) : null) ?? topicOf(topic).propagator;
     const pipeline = completePipeline({ ...given, name, topic }, propagator);
     report(...handlerProblems(pipeline), ...operatorProblems(given), ...outboxProblems(pipeline));
+    report(...limiterProblems(pipeline, [...limiters.keys()]));
     return pipeline;
   });
   const propagator = stepOf(sections.propagator);
@@ -75,7 +77,13 @@ export function completePipelines(
   const parts = pipelines.map(splitForKeyOrder);
   // The handlers' own pipelines come last, so that the others keep their index in messages.
   const all = [...parts.map(([first]) => first), ...parts.flatMap(([, second]) => second ?? [])];
-  return { propagator, topics, pipelines: all };
+  return { propagator, topics, pipelines: all, ...(limiters.size > 0 && { limiters: Object.fromEntries(limiters) }) };
+}
+
+function limiterProblems({ handling: { limiter } }: PipelineConfig, names: readonly string[]): Problem[] {
+  if (limiter === undefined || names.includes(limiter)) return [];
+  const expected = `a name from the section "limiters", which has ${names.join(', ') || 'none'}`;
+  return [{ key: 'handler.limiter', expected, found: JSON.stringify(limiter) }];
 }
 
 function outboxProblems({ generator, propagator, overflow }: PipelineConfig): Problem[] {
@@ -247,6 +255,7 @@ function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingV
     idleMs,
     limits: limitsOf(given.limits),
     priorities: given.priorities === true,
+    ...(typeof given.limiter === 'string' && { limiter: given.limiter }),
   };
 }
 

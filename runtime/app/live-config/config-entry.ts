@@ -61,7 +61,7 @@ export function sectionsOf(
       `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it, or write it as \${NAME}`,
     );
   }
-  const { strict, znodes, plugins, propagator, topics, pipelines, schemas, timeline } = asObject(value);
+  const { strict, znodes, plugins, propagator, topics, pipelines, schemas, limiters, timeline } = asObject(value);
   return {
     strict,
     znodes,
@@ -70,6 +70,7 @@ export function sectionsOf(
     plugins: Array.isArray(plugins) ? plugins.map(pluginOf) : plugins,
     pipelines: Object.values(asObject(pipelines)),
     schemas,
+    limiters,
     timeline,
   };
 }

@@ -143,6 +143,8 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
   const findings: Finding[] = [];
   if (facts.lateTimers !== null && state !== 'paused') findings.push(warn('Timers late', facts.lateTimers.detail));
   if (facts.readAheadProblem !== undefined) findings.push(warn('Not reading ahead', facts.readAheadProblem));
+  for (const { heldBy, detail } of facts.limiters ?? [])
+    if (heldBy === 'paused' || heldBy === 'missing') findings.push(warn(`Limiter ${heldBy}`, detail ?? ''));
   const release = 'Fix the cause and retry, or skip the event.';
   if (stoppedPartitions.length > 0) {
     const detail = `a failed event blocks partition ${stoppedPartitions.join(', ')}`;

@@ -56,7 +56,7 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
  * has the cause.
  */
 export function stallLines(
-  { name, stall, lateTimers, generatorProblem, problemKeys = 0, tenants = [], readAheadProblem, tasks }: PipelineStatus,
+  { name, stall, lateTimers, generatorProblem, problemKeys = 0, tenants = [], readAheadProblem, tasks, limiters = [] }: PipelineStatus,
   where = '',
 ): readonly string[] {
   const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
@@ -67,6 +67,7 @@ export function stallLines(
   }
   for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
   if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
+  for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
   if (problemKeys > 0)
     lines.push(
       `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,

@@ -63,6 +63,8 @@ export interface TestTopologyOptions {
   readonly pipelines?: readonly unknown[] | undefined;
   /** As in the configuration. Default: none. */
   readonly schemas?: Readonly<Record<string, unknown>>;
+  /** As in the configuration. Default: none. */
+  readonly limiters?: Readonly<Record<string, unknown>> | undefined;
   /** As in the configuration. Default: off. */
   readonly timeline?: { readonly keepMs?: number } | undefined;
   /** Values for `${env:NAME}` in the configuration, in addition to the process's environment. */
@@ -424,6 +426,7 @@ async function readConfig(
     topics,
     pipelines = [],
     schemas = {},
+    limiters,
     timeline,
     znodes = {},
     env = {},
@@ -438,6 +441,7 @@ async function readConfig(
     topics,
     pipelines,
     schemas,
+    limiters,
     timeline,
     znodes: znodes instanceof MapZnodes ? {} : znodes,
   };

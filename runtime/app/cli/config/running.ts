@@ -102,6 +102,10 @@ function formatStep(step: PlanStep): string {
       return `turn strict      ${step.strict ? 'on' : 'off'}`;
     case 'set-timeline':
       return step.keepMs === 0 ? 'turn timeline    off' : `keep timeline    ${step.keepMs} ms`;
+    case 'set-limiter':
+      return `set limiter      ${step.limiter}`;
+    case 'drop-limiter':
+      return `drop limiter     ${step.limiter}`;
     case 'load-plugin':
       return `load plugin      ${step.plugin}`;
     case 'create-znode':

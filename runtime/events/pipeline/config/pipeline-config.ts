@@ -4,7 +4,7 @@
  */
 
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
-import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
+import type { HandlingLimits, Limits } from '../../../../core/events/scheduling/handling-limits.ts';
 import { OVERFLOW_POLICIES } from '../../../../core/events/scheduling/overflow.ts';
 import {
   EVENT_RETRY_SETTINGS,
@@ -112,6 +112,8 @@ export const HANDLER_SETTINGS = {
       perTenant: derived(written(LIMIT_SETTINGS)),
     }),
   ),
+  /** The entry of `limiters` that its calls count against. With tasks, it is the default for those. */
+  limiter: optional(plainName()),
   /** Start events by their attribute `priority`, from 1 (first) to 5. The default priority is 3. */
   priorities: flag(false),
   ...HANDLING_SETTINGS,
@@ -174,6 +176,7 @@ export interface Config {
   readonly strict: boolean;
   /** Absent if the configuration has no such section. */
   readonly timeline?: ValuesOf<typeof TIMELINE_SETTINGS>;
+  readonly limiters?: Readonly<Record<string, Limits>>;
   readonly ensemble: EnsembleConfig;
   readonly znodes: Readonly<Record<string, string>>;
   readonly plugins: readonly PluginConfig[];
@@ -203,6 +206,7 @@ export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>,
   readonly deadLetter: { readonly topic: string } | null;
   readonly limits: HandlingLimits;
   readonly priorities: boolean;
+  readonly limiter?: string;
 }
 
 type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB' | 'idleMs';

@@ -294,6 +294,7 @@ export class Executor implements RunSource, CommitListener {
     if (lingering !== undefined) void lingering.then(this.#hold(events)).then(this.#options.onChange);
     if (this.isAborting) return this.#putBack(events);
     this.outage = failure.isUnavailable === true ? failure.message : null;
+    this.#scheduler.shared?.onFailed(failure, this.activeMs);
     this.#fail(events, failure, { by });
   }
 

@@ -74,6 +74,7 @@ export interface SlotRunnerOptions {
   readonly hasTasks?: boolean;
   readonly limits: HandlingLimits;
   readonly priorities?: boolean;
+  readonly limiter?: string;
   readonly startTimer: StartTimer;
   readonly log: PluginLog;
   /** An event's values of the hook `callContext`. Absent: no plugin taps it. */
@@ -262,6 +263,8 @@ export class SlotRunner implements HandlerRunner {
     const { rate, perKey, perTenant } = this.limits;
     // Work that a thread has in advance would go before another tenant's, and before a higher priority.
     if (perTenant !== undefined || (this.#options.priorities === true && this.tasks === undefined)) return 0;
+    // It would also start while its limiter is paused.
+    if (this.#options.limiter !== undefined && this.tasks === undefined) return 0;
     if (this.#meanMs === null || this.unit === 'batch' || rate !== null || perKey.rate !== null) return 0;
     return Math.floor((slots * AHEAD_MS) / Math.max(this.#meanMs, 1e-6));
   }

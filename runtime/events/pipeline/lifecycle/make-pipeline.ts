@@ -5,6 +5,7 @@
  * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
  */
 
+import type { Limiters } from '../limiters/limiters.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
@@ -86,6 +87,7 @@ export interface PipelineServices {
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   readonly pauses: Pauses;
+  readonly limiters: Limiters;
   readonly timeline: TimelineClock;
   /** Lets one suspect of a crash run at a time. */
   readonly soloRuns: CrashGuardPlace['soloRuns'];
@@ -366,6 +368,7 @@ async function makeSink(
     peers: peersOf(services),
     hasStreamReader: (key) => services.keyStates.get(pipeline)?.hasStreamReader(key) === true,
     timeline: new TimelineWriter(services.timeline, store),
+    limiters: services.limiters,
     hooks,
     seams,
   });

@@ -3,6 +3,7 @@
  * services and their lock. Your program's events enter here, for as long as a stop admits them.
  */
 
+import { Limiters } from '../limiters/limiters.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
@@ -94,6 +95,8 @@ export class RunningPipelines {
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
     const topics = new Topics({ run, clock: seams.clock });
+    const limiters = new Limiters(seams);
+    limiters.configure(config.limiters);
     this.services = {
       directory,
       storeDirectory: options.storeDirectory ?? null,
@@ -123,6 +126,7 @@ export class RunningPipelines {
       keyStates: new Map(),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       timeline: { keepMs: () => this.config.timeline?.keepMs ?? 0, lastStamp: 0 },
+      limiters,
       soloRuns: new SerialQueue(),
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.leases },

@@ -8,6 +8,7 @@
  * Bound: one batch at a time. With `order: 'key'` the handler is a pipeline of its own instead.
  */
 
+import type { Limiters } from '../limiters/limiters.ts';
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
@@ -25,6 +26,7 @@ interface HandlerStageOptions {
   readonly step: StepName;
   readonly handler: HandlerConfig;
   readonly runner: HandlerRunner;
+  readonly limiters: Limiters;
   readonly seams: Seams;
   /** Aborted when the pipeline closes. */
   readonly signal: AbortSignal;
@@ -61,7 +63,12 @@ export class HandlerStage {
       this.#executor.onCommitted([commit]);
     };
     this.#options = options;
-    this.#scheduler = new Scheduler({ limits: runner.limits, hasTimes: false });
+    const start = (): void => {
+      if (!this.#executor.isAborting) this.#executor.start(momentOf(seams.clock));
+      onChange();
+    };
+    const shared = handler.limiter === undefined ? null : options.limiters.memberOf(handler.limiter, { pipeline, start, signal });
+    this.#scheduler = new Scheduler({ limits: runner.limits, shared, hasTimes: false });
     this.#executor = new Executor({
       pipeline,
       step,
@@ -97,7 +104,7 @@ export class HandlerStage {
     const { slots, meanMs } = runner.load;
     const { rate, perKey } = runner.limits;
     const allowed =
-      rate === null && perKey.rate === null ? handler.batchMax : Math.min(handler.batchMax, this.#ratedMax);
+      rate === null && perKey.rate === null && handler.limiter === undefined ? handler.batchMax : Math.min(handler.batchMax, this.#ratedMax);
     if (runner.unit === 'batch') return allowed;
     return Math.min(allowed, slots * Math.max(1, Math.floor(BATCH_MS / (meanMs ?? Infinity))));
   }

@@ -12,6 +12,7 @@
  * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
  */
 
+import type { Limiters } from '../limiters/limiters.ts';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
@@ -414,6 +415,7 @@ interface OperatorParts {
 }
 
 interface OperatorServices {
+  readonly limiters: Limiters;
   readonly seams: Seams;
   readonly topics: Topics;
   /** Where `status` finds the counts. */
@@ -452,7 +454,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
         : new OperatorStates({ operators: loggedNames(links), subscription, changeLog, signal: closing.signal }),
     changeLog,
     discards,
-    stage: await makeStage(parts, seams, closing.signal),
+    stage: await makeStage(parts, services, closing.signal),
     to,
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
     batchMax: checked.config.handling.batchMax,
@@ -461,13 +463,13 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   });
 }
 
-async function makeStage({ checked, context }: OperatorParts, seams: Seams, signal: AbortSignal) {
+async function makeStage({ checked, context }: OperatorParts, { seams, limiters }: OperatorServices, signal: AbortSignal) {
   const { config, handler } = checked;
   if (handler === null) return null;
   const { plugin, name, config: settings } = handler;
   const step = { plugin, hook: `handler ${name}` };
   const runner = await handler.open(context);
-  return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, seams, signal });
+  return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, limiters, seams, signal });
 }
 
 function entryKeyFindersOf(links: readonly ChainLink[]): EntryKeyFinders {

@@ -208,6 +208,7 @@ export class Reload {
     }
     this.#running.config = this.#effectiveConfig();
     this.#running.checked = checked;
+    services.limiters.configure(this.#running.config.limiters);
     for (const replacement of replacements) replacement.startNew();
     for (const replacement of replacements) {
       await this.#attempt(`pipeline ${replacement.pipeline.name} was replaced, and cleaning up`, () =>

@@ -9,6 +9,8 @@
  * executor.ts shows what happens to an event. The intake, with its scheduler and its store, outlives the sink in a reload.
  */
 
+import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
+import type { Limiters } from '../limiters/limiters.ts';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
@@ -86,6 +88,7 @@ interface SinkOptions {
   readonly peers: RequestPeers;
   readonly hasStreamReader: (key: string) => boolean;
   readonly timeline: TimelineWriter;
+  readonly limiters: Limiters;
   readonly hooks: HookTable;
   readonly seams: Seams;
 }
@@ -105,6 +108,8 @@ export class Sink implements IntakeReader {
   readonly #duplicates: Duplicates;
   readonly #cancels: Cancels;
   readonly #entries: KeyEntries;
+  /** Default: the handler's limiter, if it has one. */
+  readonly #limiterOf: (name?: string) => LimiterMember | null;
   readonly #closing = sharedAbort();
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
   /** `intake.loads` at its last `onLoaded`. */
@@ -129,6 +134,8 @@ export class Sink implements IntakeReader {
     this.intake = intake;
     this.#options = options;
     this.#scheduler = scheduler;
+    const user = { pipeline, start: onChange, signal };
+    this.#limiterOf = (name = handler.limiter) => (name === undefined ? null : options.limiters.memberOf(name, user));
     const duplicates = new Duplicates((name) => store.noteOf(name), options.replies.dedupeMs);
     this.#duplicates = duplicates;
     this.#entries = new KeyEntries(store);
@@ -140,6 +147,7 @@ export class Sink implements IntakeReader {
     this.requests = this.tasks && new TaskRequests({ ...common, tasks: this.tasks, replies: this.replies });
     const address = (commit: Commit): void => this.requests?.address(commit);
     const parts = [
+      ...(this.tasks === null ? [] : [options.limiters.taskCheck]),
       keyRecords(store),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),
@@ -291,6 +299,7 @@ export class Sink implements IntakeReader {
       }),
       ...(tenants && { tenants }),
       ...(readAheadProblem && { readAheadProblem }),
+      ...this.#options.limiters.statusOf(this.#options.pipeline),
       lateTimers: this.lateTimers(),
       storeBytes,
       oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),
@@ -365,7 +374,9 @@ export class Sink implements IntakeReader {
     const fairness = fairnessOf(handler, runner, seams.log);
     const flow = { inFlightMax, setAsideMax, stateMiB, backlogMiB, fairness, timeoutMs, replyTopic: replies.topic };
     const onErased = (deliveries: readonly Delivery[]): void => this.#onErased(deliveries);
-    this.intake.attach(this, { ...flow, onErased, by, limits, hasTimers: hasState, hasTasks: this.tasks !== null });
+    // With tasks, the limiter counts those. After operators, the handler's stage has it.
+    const shared = this.tasks === null && by === 'key' ? this.#limiterOf() : null;
+    this.intake.attach(this, { ...flow, onErased, by, limits, shared, hasTimers: hasState, hasTasks: this.tasks !== null });
     if (runner.tick !== undefined) void this.#keepTicking();
     this.onChange();
   }

@@ -57,6 +57,8 @@ export interface SinkStatus {
   readonly tenants?: readonly TenantStatus[];
   /** Why the pipeline cannot read ahead, so that tenants and priorities wait in the order of the topic. Absent if it can. */
   readonly readAheadProblem?: string;
+  /** The named limiters that its handler or its tasks have used. Absent if there are none. */
+  readonly limiters?: readonly LimiterStatus[];
   /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
   readonly splitKeys?: number;
   /** Keys with the label `problem`, which need attention. Absent if there are none. */
@@ -71,6 +73,19 @@ export interface SinkStatus {
   readonly handlerMs: number | null;
   /** Why the pipeline is stalled. Null if it is making progress, paused or idle. */
   readonly stall: Stall | null;
+}
+
+/** A named limiter, as one pipeline sees it. */
+export interface LimiterStatus {
+  readonly name: string;
+  /** This pipeline's running calls. */
+  readonly running: number;
+  /** How often an `UnavailableError` of any pipeline has paused it. */
+  readonly pauses: number;
+  /** What keeps this pipeline's calls from starting, or null. `missing`: stored tasks name a limiter that was removed. */
+  readonly heldBy: 'concurrent' | 'perSecond' | 'paused' | 'missing' | null;
+  /** The same as a sentence. */
+  readonly detail: string | null;
 }
 
 export type SinkCounts = Pick<
