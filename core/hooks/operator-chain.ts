@@ -9,6 +9,7 @@
  * most `OUTPUTS_MAX` outputs.
  */
 
+import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
@@ -87,7 +88,7 @@ export class OperatorChain {
   }
 
   /** Deletes up to `max` of the keys' entries. @returns how many @throws OperatorError, with the state rolled back */
-  erase(keys: ReadonlySet<string | null>, state: PartitionState, max: number): number {
+  erase(keys: KeyMatcher, state: PartitionState, max: number): number {
     let count = 0;
     this.#whole(state, () => {
       for (const [at, link] of this.#links.entries()) {

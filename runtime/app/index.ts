@@ -10,7 +10,7 @@
 export type { DeadLetter } from '../../core/events/contracts.ts';
 export type { EntriesOptions, Entry } from '../../core/events/entries/entries.ts';
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
-export type { EraseOptions, EraseResult, NotErased } from '../../core/events/erase/erase-plan.ts';
+export type { EraseOptions, EraseResult, KeysToErase, NotErased } from '../../core/events/erase/erase-plan.ts';
 export type { LabelFilter, Labels } from '../../core/events/labels/labels.ts';
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 export type { KeyTask } from '../../core/events/results/key-tasks.ts';

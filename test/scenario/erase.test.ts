@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
+import { once } from 'node:events';
+import { defineHandler } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { storeEvent } from '../../core/events/state/record-format.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
@@ -268,7 +270,7 @@ t('the next start finishes an erase that a kill has interrupted; the command lin
     assert.equal(filesWith(dataDir, typed), []);
     // An erase waits for the links of a backup, so it cannot end before the kill.
     mkdirSync(join(dataDir, 'events', `${LINKS_PREFIX}test`));
-    const erasing = erase(killed, '--yes');
+    const erasing = erase('--prefix', killed.slice(0, 8), '--yes');
     await eventually(() => JSON.parse(readFileSync(intent, 'utf8')).ends !== null, { everyMs: 1 });
     await process.kill9();
     await erasing;
@@ -435,13 +437,14 @@ t('a continuous backup follows erases under load, and restores everything but th
   assert.equal(verifyDirectory({ directory: dataDir, logDirectory: dataDir, onProgress: () => {} }).findings, []);
 });
 
+for (const by of ['key', 'prefix']) {
 t(
-  'over Kafka it deletes the state, skips the backlog, discards dead letters, writes tombstones, and says what stays',
+  `over Kafka, by ${by}, it deletes the state, skips the backlog, discards dead letters, writes tombstones, and says what stays`,
   async () => {
     const ensemble = { clientPort: 0, replicas: 1, inMemory: true };
     const broker = await start({ config: { ensemble: { ...ensemble, kafkaPort: 0 } }, log: () => {} });
     const brokers = [`127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`];
-    const dataDir = join(directory.path, 'kafka');
+    const dataDir = join(directory.path, `kafka-${by}`);
     const runtime = await start({
       config: {
         ensemble: { clientPort: 0, replicas: 1, dataDir },
@@ -459,7 +462,8 @@ t(
         await assert.rejects(runtime.request('items', { type: 'fail', partitionkey }), /it fails/);
       await runtime.pipelines.pause('carts');
       await runtime.publish('items', add('unread'));
-      const { left } = await runtime.erase(mark, { topics: ['table'] });
+      await runtime.publish('table', add('row'));
+      const { left } = await runtime.erase(by === 'key' ? mark : { prefix: mark.slice(0, 8) }, { topics: ['table'] });
       assert.equal(filesWith(dataDir, mark), []);
       const withTombstones = left.flatMap(({ detail }) => /^topic (\S+) is external: it gets/.exec(detail)?.[1] ?? []);
       assert.equal(withTombstones, ['table', 'carts.state']);
@@ -467,7 +471,7 @@ t(
       const { events } = await (await (await broker.eventLog()).reader('table')).read(0, 0, 1 << 20);
       assert.equal(
         events.map(({ event }) => [event.partitionkey, event.data]),
-        [[mark, undefined]],
+        [[mark, 'row'], [mark, undefined]],
       );
       await runtime.pipelines.resume('carts');
       await runtime.request('items', add('new'));
@@ -483,5 +487,52 @@ t(
     }
   },
 );
+
+}
+
+/** Each key starts a child in the other pipeline, without end, beside a task that never ends. */
+function breeder(name: string, other: string) {
+  const use = defineHandler({
+    name,
+    tasks: true,
+    entries: true,
+    create: () => ({
+      handle({ partitionkey = '' }) {
+        const child = partitionkey.replace(/\d+$/, (number) => String(Number(number) + 1));
+        const request = { topic: other, event: { type: 'born', partitionkey: child } };
+        return { state: child, entries: { child }, reply: child, tasks: { child: { request }, slow: {} } };
+      },
+      runTask: (_, { signal }) => once(signal, 'abort'),
+      onTask: ({ key }) => ({ state: `${key} has heard` }),
+    }),
+  });
+  return { name, topic: name, handler: { use, limits: { perTenant: {} } } };
+}
+
+t('a tenant is in no file after an erase by prefix, although its children keep creating keys', async () => {
+  const [port, password, mark] = [await findFreePortRun(1), 'a password', newMark()];
+  const { dataDir, config } = shop('tenant', { ui: { port, password } });
+  const pipelines = [...config.pipelines, breeder('odd', 'even'), breeder('even', 'odd')];
+  const runtime = await start({ config: { ...config, pipelines }, log: () => {} });
+  const remote = await connectRuntime(`http://127.0.0.1:${port}`, { password, log: () => {} });
+  const [prefix, neighbour] = [`"${mark}"/`, `"${mark.slice(0, -1)}"/cart`];
+  try {
+    await useEveryPath(runtime, `${prefix}cart`, mark);
+    await useEveryPath(runtime, neighbour, 'kept');
+    await runtime.publish('mails', { type: 'mail', partitionkey: `${prefix}stateless` });
+    const { found } = await remote.erase({ prefix }, { topics: ['mails'], dryRun: true });
+    assert.equal(found, { count: 2, examples: [`${prefix}cart`, `${prefix}stateless`] });
+    await runtime.publish('odd', ['a', 'b', 'c'].map((line) => ({ type: 'born', partitionkey: `${prefix}${line}1` })));
+    await eventually(() => runtime.stateOf('odd', `${prefix}c5`));
+    await remote.erase({ prefix }, { topics: ['mails'] });
+    assert.equal(filesWith(dataDir, mark), []);
+    for (const name of ['odd', 'even']) await runtime.pipelines.drain(name);
+    assert.equal(await runtime.stateOf('carts', neighbour), ['kept', 'kept', 'kept']);
+  } finally {
+    await remote.close();
+    await runtime.stop();
+  }
+  assert.equal(filesWith(dataDir, mark), []);
+});
 
 t.run();

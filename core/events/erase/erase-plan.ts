@@ -1,12 +1,15 @@
 /** What an erase is asked, which pipelines and topics that covers, and what it reports. */
 
+import { isRecord } from '../envelope/envelope.ts';
+import type { SelectedKeys } from '../envelope/key-selection.ts';
 import { stateTopicOf } from '../operators/state-log.ts';
 import { handlerPipelineOf, isReader } from '../plan/config-shape.ts';
 import { deadLetterTopicOf } from '../results/dead-letter.ts';
 import { replyTopicOf } from '../topics/names.ts';
-import type { TopicContent } from './erased-records.ts';
+import { ERASE_KEYS_MAX, type TopicContent } from './erased-records.ts';
 
-export const ERASE_KEYS_MAX = 100_000;
+/** What `erase` removes: a key, a list of keys, or all keys that begin with a prefix. */
+export type KeysToErase = string | readonly string[] | { readonly prefix: string };
 
 /** Selects where `erase` removes a key. */
 export interface EraseOptions {
@@ -26,6 +29,8 @@ export interface EraseResult {
   readonly topics: readonly { readonly topic: string; readonly records: number }[];
   /** The keys that have no record in any of `topics`, perhaps because of a typo. Absent if there are none, or no topics. */
   readonly notFound?: readonly string[];
+  /** For a prefix: how many keys have state, or records in `topics`, counted up to 100,000, and 20 of them. */
+  readonly found?: { readonly count: number; readonly examples: readonly string[] };
   /** Where data of the keys may remain. */
   readonly left: readonly NotErased[];
 }
@@ -47,13 +52,24 @@ export type ErasablePipeline = Parameters<typeof isReader>[0] & {
 };
 
 /** @returns the keys without duplicates @throws TypeError, RangeError */
-export function checkKeys(given: string | readonly string[]): readonly string[] {
+export function checkKeys(given: KeysToErase): SelectedKeys {
+  if (isRecord(given) && 'prefix' in given) return { keys: [], prefix: checkPrefix(given) };
   const keys: readonly unknown[] = Array.isArray(given) ? given : [given];
   if (!keys.every((key): key is string => typeof key === 'string' && key !== ''))
-    throw new TypeError('expected a key or a list of keys, each a non-empty string');
+    throw new TypeError('expected a key or a list of keys, each a non-empty string, or { prefix }');
   if (keys.length > ERASE_KEYS_MAX)
     throw new RangeError(`one erase takes up to ${ERASE_KEYS_MAX} keys, not ${keys.length}: split the list`);
-  return [...new Set(keys)];
+  return { keys: [...new Set(keys)] };
+}
+
+function checkPrefix({ prefix, ...others }: { readonly prefix: unknown }): string {
+  const [other] = Object.keys(others);
+  // A misplaced `dryRun` must not erase anything.
+  if (other !== undefined) throw new TypeError(`expected only prefix, found ${other}: options go in the second argument`);
+  if (typeof prefix !== 'string' || /\p{Surrogate}/u.test(prefix))
+    throw new TypeError('expected a string of whole characters as prefix, such as "acme/"');
+  if (prefix === '') throw new RangeError('an empty prefix would erase every key: give one such as "acme/"');
+  return prefix;
 }
 
 /** The named pipelines, with the handlers that `order: 'key'` has split off from them. */

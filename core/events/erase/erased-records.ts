@@ -1,5 +1,7 @@
 /** Decides which records of a topic belong to the keys of an erase. A rule is plain data, because it travels to a partition's owner. */
 
+import { pageRange } from '../store/ordered-store.ts';
+import { KeySelection, type SelectedKeys } from '../envelope/key-selection.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { keyText } from '../envelope/kafka-binding.ts';
 import { readStateEvent } from '../operators/state-log.ts';
@@ -7,7 +9,7 @@ import { eventIn, type RecordOrigin } from '../records/event-reader.ts';
 import type { RecordView } from '../records/record-view.ts';
 import { deadLetterIn } from '../results/dead-letter.ts';
 import { keyOfReplyNote } from '../results/earlier-reply.ts';
-import type { KeyStore } from '../state/key-store.ts';
+import type { KeyStore, StoredKey } from '../state/key-store.ts';
 import {
   deliveryIn,
   KEY_NOTE_KINDS,
@@ -26,8 +28,10 @@ export type TopicContent =
   /** Only an operator knows which of its entries belong to a key, so they are listed, by their keys in the topic. */
   | { readonly type: 'state'; readonly entries: readonly string[] };
 
-export interface EraseRule {
-  readonly keys: readonly string[];
+/** How many keys an erase takes as a list, and counts for a prefix. */
+export const ERASE_KEYS_MAX = 100_000;
+
+export interface EraseRule extends SelectedKeys {
   readonly content: TopicContent;
 }
 
@@ -36,7 +40,7 @@ export type RecordSelector = (record: RecordView, isAborted: boolean) => boolean
 /** @param found  gets the keys of the records that it selects */
 export function recordSelector(rule: EraseRule, origin: RecordOrigin, found?: Set<string>): RecordSelector {
   const isErased = eventSelector(rule, found);
-  const keys = new Set(rule.keys);
+  const keys = new KeySelection(rule);
   return (record, isAborted) => {
     // Most records need no decoding. One without a key may still have it in its CloudEvent.
     if (rule.content.type !== 'state' && record.keySize > 0 && !keys.has(keyText(record.key))) return false;
@@ -45,12 +49,13 @@ export function recordSelector(rule: EraseRule, origin: RecordOrigin, found?: Se
 }
 
 export function eventSelector(
-  { keys, content }: EraseRule,
+  rule: EraseRule,
   found?: Set<string>,
 ): (event: CloudEvent, isAborted?: boolean) => boolean {
-  const erased = new Set<string | null | undefined>(keys);
+  const { keys, prefix, content } = rule;
+  const erased = new KeySelection(rule);
   const select = (key: string | null | undefined): true => {
-    if (typeof key === 'string') found?.add(key);
+    if (typeof key === 'string' && found && (prefix === undefined || found.size < ERASE_KEYS_MAX)) found.add(key);
     return true;
   };
   if (content.type === 'events') return ({ partitionkey }) => erased.has(partitionkey) && select(partitionkey);
@@ -66,14 +71,14 @@ export function eventSelector(
     if (entries.has(event.partitionkey ?? '')) return true;
     // Aborted entries are not listed. No reader ever sees them, so a guess does no harm.
     const name = isAborted === true ? readStateEvent(event)?.key : undefined;
-    return name !== undefined && keys.some((key) => name.includes(key));
+    return name !== undefined && (prefix === undefined ? keys : [prefix]).some((key) => name.includes(key));
   };
 }
 
 /** The older of a key's two states is kept under a name of its own: see `olderKeyOf`. */
 const OLDER_STATE = / \(older state from partition \d+\)$/;
 
-function isOfKeys(record: StoreRecord, keys: ReadonlySet<unknown>): boolean {
+function isOfKeys(record: StoreRecord, keys: KeySelection): boolean {
   return keys.has(keyOfStored(record)) || (record.type === 'key' && keys.has(record.key.replace(OLDER_STATE, '')));
 }
 
@@ -90,25 +95,31 @@ const REPLY_NOTES = { from: 'r/', before: 'r0' };
 const PAGE = 64;
 /** A busy key has millions of timeline entries, so an erase removes notes in rounds. */
 export const ROUND_NOTES_MAX = 50_000;
+/** The same for the keys of a prefix. */
+export const ROUND_KEYS_MAX = 5000;
 
 function keyOfNote({ name, text }: Pick<NoteChange, 'name' | 'text'>): string | null {
   return keyInNoteName(name) ?? (text === null ? null : keyOfReplyNote({ name, text }));
 }
 
 /**
- * Tombstones for the key records that a store has of these keys, and for their first `ROUND_NOTES_MAX` notes.
+ * One round of tombstones for the key records and the notes that a store has of these keys.
  * @param isOwn  whether this process can commit for a partition
  */
 export function tombstonesIn(
   records: KeyStore,
-  keys: ReadonlySet<string>,
+  keys: KeySelection,
   isOwn: (partition: number) => boolean,
 ): readonly StoreRecord[] {
   const found: StoreRecord[] = [];
   const add = (record: StoreRecord): void => {
     if (isOwn(record.partition) && isOfKeys(record, keys)) found.push({ ...record, text: null });
   };
-  for (const key of keys) {
+  for (const entry of keys.prefix === null ? [] : keysWith(records, keys.prefix)) {
+    add({ type: 'key', ...entry });
+    if (found.length === ROUND_KEYS_MAX) break;
+  }
+  for (const key of keys.listed) {
     const older = records.keys({ from: `${key} (`, before: `${key} )`, limit: Infinity });
     for (const entry of [records.key(key) ?? [], older].flat()) add({ type: 'key', ...entry });
   }
@@ -120,9 +131,19 @@ export function tombstonesIn(
   return found;
 }
 
+function* keysWith(records: KeyStore, prefix: string): Generator<StoredKey> {
+  for (let after: string | null | undefined = null; after !== undefined; ) {
+    const page = records.keys(pageRange({ prefix, after, limit: PAGE }));
+    yield* page;
+    after = page.at(-1)?.key;
+  }
+}
+
 /** The notes that are named by these keys, and then all notes of replies. */
-function* candidateNotes(records: KeyStore, keys: ReadonlySet<string>): Generator<Note> {
-  for (const key of keys) {
+function* candidateNotes(records: KeyStore, keys: KeySelection): Generator<Note> {
+  for (const kind of keys.prefix === null ? [] : KEY_NOTE_KINDS)
+    yield* notesIn(records, pageRange({ prefix: `${kind}/${JSON.stringify(keys.prefix).slice(0, -1)}`, limit: PAGE }));
+  for (const key of keys.listed) {
     for (const kind of KEY_NOTE_KINDS) yield* notesIn(records, keyNoteRange(kind, key));
   }
   yield* notesIn(records, REPLY_NOTES);

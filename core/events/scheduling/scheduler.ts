@@ -11,6 +11,7 @@
  * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
  */
 
+import type { KeyMatcher } from '../envelope/key-selection.ts';
 import type { LimiterMember } from './shared-limiter.ts';
 import { invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
@@ -541,7 +542,7 @@ export class Scheduler {
    * Drops the events and firings of keys, for an erase. Running ones are revoked. Visits every queue.
    * @returns what it has dropped, and whether others have to come back from the runner or the committer first
    */
-  dropKeys(keys: ReadonlySet<string | null>): { readonly dropped: readonly DroppedEvent[]; readonly isBusy: boolean } {
+  dropKeys(keys: KeyMatcher): { readonly dropped: readonly DroppedEvent[]; readonly isBusy: boolean } {
     const queued = this.#queues.all().flatMap((queue) => queue.events());
     const delayed = this.#due.items.filter(({ status }) => status === 'delayed');
     const theirs = [...queued, ...delayed].filter((event) => {

@@ -20,7 +20,7 @@
 
 import { LabelIndex } from '../labels/label-index.ts';
 import { PROBLEM_LABEL } from '../labels/labels.ts';
-import { type KeyRange, namesIn, type OrderedStore } from '../store/ordered-store.ts';
+import { type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
 import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, taskIn } from '../tasks/task-record.ts';
 import { BacklogIndex } from './backlog-index.ts';
@@ -182,6 +182,18 @@ export class KeyStore {
   delayed(partition: number, id: number): WaitingEntry | null {
     const text = this.#store.get(`w${partition}/${idText(id)}`);
     return text === null ? null : { partition, id, text };
+  }
+
+  /** The first keys with a prefix that have delayed events, or events with a rank, in these partitions. */
+  waitingKeys(kind: 'delayed' | 'ranked', prefix: string, isOwn: (partition: number) => boolean, limit: number): string[] {
+    const range = pageRange({ prefix: (kind === 'delayed' ? 'x' : 'b') + JSON.stringify(prefix).slice(0, -1), limit: 1 });
+    const keys = new Set<string>();
+    for (let [name] = this.#store.keys(range); name !== undefined && keys.size < limit; ) {
+      const [keyEnd, homeEnd] = [name.lastIndexOf('"') + 1, name.lastIndexOf('/')];
+      if (isOwn(Number(name.slice(keyEnd, homeEnd).replace('/', '')))) keys.add(JSON.parse(name.slice(1, keyEnd)));
+      [name] = this.#store.keys({ ...range, from: `${name.slice(0, homeEnd)}0` });
+    }
+    return [...keys];
   }
 
   /** Only those that match stay in memory: millions may have no key. */

@@ -318,6 +318,7 @@ function declareErase(events: Command, run: RunCommand): void {
   const more = (name: string, names: readonly string[] = []): readonly string[] => [...names, name];
   askingCommand(events, 'erase', 'show what is stored under keys, and remove it from all files')
     .argument('[KEY...]', 'the keys; one erase of many costs about as much as an erase of one; default: from stdin')
+    .option('--prefix <TEXT>', 'all keys that begin with this, such as acme/ for a tenant', more)
     .option('--file <FILE>', 'read keys from a file, or - for stdin: one per line, a table, or JSON')
     .option('--column <NAME>', 'the column of a table, or the field of JSON objects, that has the keys')
     .option('--pipeline <NAME>', 'only this pipeline and the topic that it reads; repeatable; default: all', more)

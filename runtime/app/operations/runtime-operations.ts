@@ -6,7 +6,7 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { EntriesOptions, Entry } from '../../../core/events/entries/entries.ts';
-import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erase/erase-plan.ts';
+import { checkKeys, type EraseOptions, type EraseResult, type KeysToErase } from '../../../core/events/erase/erase-plan.ts';
 import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../core/events/results/state-change.ts';
@@ -320,7 +320,8 @@ export abstract class Operations {
    * Erases keys permanently: their state, timers, waiting events, dead letters, replies, timeline and operators' entries, and their
    * events in the local topics that the pipelines read. When it resolves, no file of the data directory has them, except where the
    * result's `left` says so. Events that are published later start afresh. After a crash, the next start finishes it.
-   * @throws RangeError for an unknown pipeline or topic; Error during a redrive or a move
+   * @param keys  a key, a list of keys, or `{ prefix: 'acme/' }` for all keys of a tenant
+   * @throws RangeError for an empty prefix, or an unknown pipeline or topic; Error during a redrive or a move
    *
    * @example
    * topology.fail('ship', { at: 'handler', times: 3 });
@@ -329,7 +330,7 @@ export abstract class Operations {
    * await topology.erase('ada');
    * topology.deadLetters('ship'); // → []
    */
-  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
-    return await this.perform('erase', { ...options, keys: checkKeys(keys) });
+  async erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
+    return await this.perform('erase', { ...options, ...checkKeys(keys) });
   }
 }

@@ -133,6 +133,7 @@ const operations = {
   erase: change(
     {
       keys: list(key),
+      prefix: maybe(key),
       pipelines: maybe(optional(list(pipeline))),
       topics: maybe(list(text())),
       dryRun: maybe(flag(false)),
@@ -140,7 +141,10 @@ const operations = {
     {
       inStop: 'repeats',
       followsPublishes: true,
-      run: ({ keys, ...options }, { pipelines }) => pipelines.erase(keys, given(options)),
+      run: ({ keys, prefix, ...options }, { pipelines }) => {
+        if (prefix !== undefined && keys.length > 0) throw new RangeError('expected keys or a prefix, not both');
+        return pipelines.erase(prefix === undefined ? keys : { prefix }, given(options));
+      },
     },
   ),
 };

@@ -16,7 +16,7 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
-import type { EraseOptions, EraseResult } from '../../../core/events/erase/erase-plan.ts';
+import type { EraseOptions, EraseResult, KeysToErase } from '../../../core/events/erase/erase-plan.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
@@ -279,7 +279,7 @@ export class Pipelines {
   }
 
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
-  erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
+  erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
     return this.#maintenance.erase(keys, options);
   }
 

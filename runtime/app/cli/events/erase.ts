@@ -1,6 +1,8 @@
 /** `threadkeeper events erase`: shows what is stored under keys, and erases it after confirmation. */
 
-import { ERASE_KEYS_MAX, type EraseResult } from '../../../../core/events/erase/erase-plan.ts';
+import type { SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
+import { ERASE_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
+import type { EraseResult } from '../../../../core/events/erase/erase-plan.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
 import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -14,6 +16,7 @@ const NAMED_MAX = 20;
 interface EraseFlags extends AskFlags {
   readonly pipeline?: readonly string[];
   readonly topic?: readonly string[];
+  readonly prefix?: readonly string[];
   readonly file?: string;
   readonly column?: string;
   readonly dryRun: boolean;
@@ -23,14 +26,12 @@ interface EraseFlags extends AskFlags {
 export async function eraseKeys(given: readonly string[], flags: EraseFlags): Promise<number> {
   const { pipeline: pipelines, topic: topics, dryRun, yes, json } = flags;
   return await asking(flags.clientPort, async (client) => {
-    const file = flags.file ?? (given.length === 0 && !process.stdin.isTTY ? '-' : null);
-    const all = new Set([...given, ...(file === null ? [] : await readKeys(file, flags.column))]);
-    if (all.size === 0) throw new UsageError('there are no keys: give them as arguments, with --file, or on stdin');
-    if (file !== null && !json) console.log(`keys: ${all.size}`);
+    const file = flags.file ?? (given.length === 0 && flags.prefix === undefined && !process.stdin.isTTY ? '-' : null);
+    const selections = flags.prefix === undefined ? await listsOf(given, file, flags) : [prefixOf(given, flags)];
     const erase = async (isPreview: boolean): Promise<EraseResult> => {
       const results: EraseResult[] = [];
-      for (const keys of batchesOf(all))
-        results.push(await ask(client, 'erase', { keys, pipelines, topics, dryRun: isPreview }));
+      for (const selected of selections)
+        results.push(await ask(client, 'erase', { ...selected, pipelines, topics, dryRun: isPreview }));
       return results.reduce(joined);
     };
     const canAsk = file !== '-';
@@ -43,6 +44,20 @@ export async function eraseKeys(given: readonly string[], flags: EraseFlags): Pr
     else console.log([...(preview === null ? [describe(result)] : newlyLeft(result, preview)), 'erased'].join('\n'));
     return result !== null || dryRun ? ExitCode.ok : ExitCode.failure;
   });
+}
+
+async function listsOf(given: readonly string[], file: string | null, flags: EraseFlags): Promise<SelectedKeys[]> {
+  const all = new Set([...given, ...(file === null ? [] : await readKeys(file, flags.column))]);
+  if (all.size === 0) throw new UsageError('there are no keys: give them as arguments, with --file, or on stdin, or use --prefix');
+  if (file !== null && !flags.json) console.log(`keys: ${all.size}`);
+  return Array.from(batchesOf(all), (keys) => ({ keys }));
+}
+
+function prefixOf(given: readonly string[], { prefix: [prefix = '', ...others] = [], file }: EraseFlags): SelectedKeys {
+  if (given.length + others.length > 0 || file !== undefined) throw new UsageError('give either keys or one --prefix');
+  if (prefix === '') throw new UsageError('an empty --prefix would erase every key: give one such as acme/');
+  if (!prefix.includes('/')) console.error('the prefix has no "/", so it also matches tenants with longer names');
+  return { keys: [], prefix };
 }
 
 function* batchesOf(keys: Iterable<string>): Generator<readonly string[]> {
@@ -69,15 +84,25 @@ function joined(a: EraseResult, b: EraseResult): EraseResult {
   };
 }
 
-function describe({ pipelines, topics, left, notFound = [] }: EraseResult): string {
-  const named = notFound.slice(0, NAMED_MAX).map((key) => printable(JSON.stringify(key.slice(0, 200))));
+function describe({ pipelines, topics, left, found, notFound = [] }: EraseResult): string {
+  const named = notFound.slice(0, NAMED_MAX).map(shown);
   if (notFound.length > NAMED_MAX) named.push(`and ${notFound.length - NAMED_MAX} more (--json lists all)`);
   return [
+    ...(found === undefined ? [] : [describeFound(found)]),
     `pipelines: ${pipelines.join(', ') || 'none'}`,
     ...topics.map(({ topic, records }) => `  ${topic}: ${records} ${records === 1 ? 'record' : 'records'}`),
     ...(named.length === 0 ? [] : [`keys with no records in these topics: ${named.join(', ')}`]),
     ...left.map(({ detail }) => `left: ${detail}`),
   ].join('\n');
+}
+
+function describeFound({ count, examples }: NonNullable<EraseResult['found']>): string {
+  if (count === 0) return 'keys: none with this prefix has state, or records in local topics';
+  return `keys: ${count}${count === ERASE_KEYS_MAX ? ' or more' : ''}, such as ${examples.map(shown).join(', ')}`;
+}
+
+function shown(key: string): string {
+  return printable(JSON.stringify(key.slice(0, 200)));
 }
 
 function newlyLeft({ left }: EraseResult, preview: EraseResult): readonly string[] {

@@ -14,6 +14,7 @@
  * A group that is refused is halved until the commit at fault is alone. Later results of its keys are then stale (E83).
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
@@ -61,7 +62,7 @@ export interface Replies {
   /** Hands a committed reply to its caller, if that is in this process. */
   deliver(reply: Reply): void;
   /** Rejects the requests with these keys that wait in this process for a later reply. */
-  onErased(keys: ReadonlySet<string>): void;
+  onErased(keys: KeyMatcher): void;
 }
 
 interface CommitterOptions {

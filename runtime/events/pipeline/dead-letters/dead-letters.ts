@@ -6,6 +6,7 @@
  * `write` is for all others.
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
@@ -161,7 +162,7 @@ export class DeadLetters {
   }
 
   /** Forgets the dead letters of these keys. */
-  erase(keys: ReadonlySet<unknown>): void {
+  erase(keys: KeyMatcher): void {
     this.#letters = this.#letters.filter(({ event }) => !keys.has(propertiesOf(event).partitionkey));
   }
 

@@ -10,6 +10,7 @@
  * redrive of a pipeline at a time.
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
@@ -71,7 +72,7 @@ interface RedriveParts extends ResendParts {
   readonly formerNames: readonly string[];
   readonly letters: DeadLetters;
   /** For an erase: only the letters of these keys match, and they are settled without writing anything. */
-  readonly erased?: ReadonlySet<string | null> | undefined;
+  readonly erased?: KeyMatcher | undefined;
   /** Creates the writer for transactions that settle the subscription's deliveries. */
   readonly writer: (subscription: CompleteSubscription | null) => TransactionWriter;
 }

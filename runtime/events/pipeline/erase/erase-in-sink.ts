@@ -3,6 +3,8 @@
  * keys have stored. It repeats this until it finds nothing, because a round is bounded, and a commit that was on its way may add more.
  */
 
+import { ROUND_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import type { DroppedEvent } from '../../../../core/events/scheduling/scheduler.ts';
@@ -39,7 +41,7 @@ interface SinkParts {
 }
 
 /** @throws Error if its commits keep being refused */
-export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): Promise<void> {
+export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise<void> {
   const { intake, runner, executor, commits, signal, nextChange } = parts;
   const { mirror } = intake.store;
   let [pending, refusals] = [0, 0];
@@ -75,11 +77,15 @@ export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): 
 }
 
 /** @returns what to commit, by partition, because one that moves fails its whole commit */
-function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkParts) {
+function drop(keys: KeySelection, { intake, runner, onDropped }: SinkParts) {
   const { scheduler, store, feed } = intake;
-  for (const key of keys) feed.loadDelayedOf(key, () => true);
-  const tombstones = store.tombstonesOf(keys, (home) => intake.partitionOf(home) !== null);
-  const backlog = takeBacklog(keys, feed.backlog);
+  const { prefix, listed } = keys;
+  const isOwn = (home: number): boolean => intake.partitionOf(home) !== null;
+  const keysWith = (kind: 'delayed' | 'ranked'): Iterable<string> =>
+    prefix === null ? listed : store.mirror.read((records) => records.waitingKeys(kind, prefix, isOwn, ROUND_KEYS_MAX));
+  for (const key of keysWith('delayed')) feed.loadDelayedOf(key, () => true);
+  const tombstones = store.tombstonesOf(keys, isOwn);
+  const backlog = takeBacklog(keysWith('ranked'), feed.backlog);
   const { dropped: held, isBusy } = scheduler.dropKeys(keys);
   const dropped = [...held, ...backlog];
   if (dropped.length > 0) {
@@ -104,7 +110,7 @@ function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkPart
 }
 
 /** Takes one round of the keys' events that are only in the store, so that they never start. */
-function takeBacklog(keys: ReadonlySet<string>, backlog: Backlog): DroppedEvent[] {
+function takeBacklog(keys: Iterable<string>, backlog: Backlog): DroppedEvent[] {
   const events: WaitingEvent[] = [];
   for (const key of backlog.size === 0 ? [] : keys) {
     for (const event of backlog.eventsOf(key, BACKLOG_MAX - events.length)) events.push(event);

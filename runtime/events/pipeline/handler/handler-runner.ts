@@ -5,6 +5,7 @@
  * dies) comes back as an outcome, and every event comes back once.
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
@@ -39,7 +40,7 @@ export interface HandlerRunner {
   /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
   tick?: (() => Promise<DoneOutcome | null>) | undefined;
   /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */
-  erase?(keys: ReadonlySet<string>): Promise<DoneOutcome | null>;
+  erase?(keys: KeyMatcher): Promise<DoneOutcome | null>;
   readonly entryKeyFinders?: EntryKeyFinders;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;

@@ -10,6 +10,7 @@
  * So a slow handler, or an unavailable ensemble, stops the pulling; the propagator fills up, and the generator waits.
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -354,7 +355,7 @@ export class Intake {
    * Drops the events of these keys that are in the topic now, when they are read.
    * @param ends  by partition. Null asks the propagator
    */
-  async dropUnread(keys: ReadonlySet<string>, ends: readonly number[] | null): Promise<void> {
+  async dropUnread(keys: KeyMatcher, ends: readonly number[] | null): Promise<void> {
     const asked = this.#partitions.map(async (partition) => {
       const { next = 0, end = 0 } = this.subscription.hasOffsets ? await this.subscription.offsetsOf(partition) : {};
       const isBehind = next < (ends?.[partition] ?? end) || this.#arriving.some((one) => one.partition === partition);

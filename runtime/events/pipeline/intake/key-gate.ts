@@ -5,20 +5,21 @@
  *     open ──close──▶ a pull that has such a key waits ──open(ends)──▶ drops the key's events below the ends
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 
 interface Backlog {
-  readonly keys: ReadonlySet<string | null>;
+  readonly keys: KeyMatcher;
   /** By partition, until it is read that far. */
   readonly ends: Map<number, number>;
 }
 
 export class KeyGate {
-  #closed: { readonly keys: ReadonlySet<string | null>; readonly opened: Promise<void>; open(): void } | null = null;
+  #closed: { readonly keys: KeyMatcher; readonly opened: Promise<void>; open(): void } | null = null;
   readonly #passing = new Set<Promise<void>>();
   #backlogs: readonly Backlog[] = [];
 
-  close(keys: ReadonlySet<string>): void {
+  close(keys: KeyMatcher): void {
     let open = (): void => {};
     const opened = new Promise<void>((resolve) => (open = resolve));
     this.#closed = { keys, opened, open };
@@ -44,7 +45,7 @@ export class KeyGate {
   }
 
   /** From now on, `split` finds the events of these keys below the ends. */
-  drop(keys: ReadonlySet<string>, ends: ReadonlyMap<number, number>): void {
+  drop(keys: KeyMatcher, ends: ReadonlyMap<number, number>): void {
     if (ends.size > 0) this.#backlogs = [...this.#backlogs, { keys, ends: new Map(ends) }];
   }
 

@@ -9,15 +9,18 @@
  * A store is purged before its topic loses the tombstones, because an older store could no longer catch up with them.
  */
 
+import { pageRange } from '../../../../core/events/store/ordered-store.ts';
+import { KeySelection, type SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
 import {
   checkKeys,
   type EraseOptions,
   type EraseResult,
+  type KeysToErase,
   type NotErased,
   topicsToErase,
   withSplitHandlers,
 } from '../../../../core/events/erase/erase-plan.ts';
-import type { EraseRule, TopicContent } from '../../../../core/events/erase/erased-records.ts';
+import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
 import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
@@ -32,8 +35,7 @@ import type { Sink } from '../sink/sink.ts';
 import { ownTopicPath } from '../topics/own-topic.ts';
 import type { Topic } from '../topics/topic.ts';
 
-export interface EraseIntent {
-  readonly keys: readonly string[];
+export interface EraseIntent extends SelectedKeys {
   /** Stored names. */
   readonly pipelines: readonly string[];
   readonly topics: readonly string[];
@@ -67,10 +69,11 @@ export interface ErasureOptions {
   readonly checked: readonly CheckedPipeline[];
   readonly running: ReadonlyMap<string, Pipeline>;
   readonly services: Pick<PipelineServices, 'topics' | 'znodes' | 'openTopic' | 'seams' | 'closing'>;
-  readonly discardLetters: (pipeline: string, keys: ReadonlySet<string>) => Promise<unknown>;
+  readonly discardLetters: (pipeline: string, keys: KeySelection) => Promise<unknown>;
 }
 
 const ERASED_EVENT = 'threadkeeper.erased';
+const EXAMPLES_MAX = 20;
 const COPIES: NotErased = {
   kind: 'copies',
   detail: 'backups, znodes, log lines, and whatever handlers copied to other keys or systems are not erased',
@@ -78,7 +81,7 @@ const COPIES: NotErased = {
 
 /** @throws TypeError, RangeError for invalid keys, and for names that it does not know */
 export async function intentOf(
-  keys: string | readonly string[],
+  keys: KeysToErase,
   { pipelines, topics = [] }: EraseOptions,
   { config, local, services }: Omit<ErasureOptions, 'intent'>,
   configOf: (pipeline: string) => PipelineConfig,
@@ -100,12 +103,12 @@ export async function intentOf(
         `topic ${topic} holds the state of a removed pipeline: add the pipeline again, or delete its data with "threadkeeper events forget"`,
       );
   }
-  return { keys: checkKeys(keys), pipelines: chosen.map(({ storedName }) => storedName), topics, ends: null };
+  return { ...checkKeys(keys), pipelines: chosen.map(({ storedName }) => storedName), topics, ends: null };
 }
 
 export class Erasure {
   readonly #options: ErasureOptions;
-  readonly #keys: ReadonlySet<string>;
+  readonly #keys: KeySelection;
   /** The keys that have records. */
   readonly #found = new Set<string>();
   readonly #configs: readonly PipelineConfig[];
@@ -116,7 +119,7 @@ export class Erasure {
   constructor(options: ErasureOptions) {
     const { intent, config, running } = options;
     this.#options = options;
-    this.#keys = new Set(intent.keys);
+    this.#keys = new KeySelection(intent);
     this.#configs = config.pipelines.filter(({ storedName }) => intent.pipelines.includes(storedName));
     this.#pipelines = this.#configs.flatMap(({ name }) => running.get(name) ?? []);
     this.#sinks = this.#pipelines.flatMap(({ stages }) => stages.sink?.sink ?? []);
@@ -124,6 +127,7 @@ export class Erasure {
   }
 
   async preview(): Promise<EraseResult> {
+    this.#findInStores();
     return await this.#eraseTopics(await this.#localEnds(), 'count');
   }
 
@@ -143,7 +147,7 @@ export class Erasure {
     local.writeIntent(null);
     const records = result.topics.reduce((sum, topic) => sum + topic.records, 0);
     services.seams.log.info(
-      `erase finished: keys=${intent.keys.length} records=${records} topics=${result.topics.length}`,
+      `erase finished: keys=${result.found?.count ?? intent.keys.length} records=${records} topics=${result.topics.length}`,
     );
     return { ...result, left: [...copies, ...result.left] };
   }
@@ -158,6 +162,7 @@ export class Erasure {
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
       if (intent.ends === null) {
         await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.gate.passed())));
+        this.#findInStores();
         await this.#wait(Promise.all(this.#sinks.map((sink) => sink.erase(this.#keys))));
         for (const { letters } of this.#pipelines) letters.erase(this.#keys);
         await this.#writeTombstones();
@@ -192,12 +197,30 @@ export class Erasure {
   /** The sinks write those of their state topics. */
   async #writeTombstones(): Promise<void> {
     const { topics, closing } = this.#options.services;
-    const tombstones = [...this.#keys].map((partitionkey) => ({ type: ERASED_EVENT, partitionkey }));
     for (const name of this.#external().filter((topic) => this.#isCompacted(topic))) {
       const { propagator } = topics.named(name);
+      const tombstones = [...(await this.#keysIn(propagator))].map((partitionkey) => ({ type: ERASED_EVENT, partitionkey }));
       for (let at = 0; at < tombstones.length; at += propagator.batchMax)
         await propagator.publish(topics.completeAll(tombstones.slice(at, at + propagator.batchMax), '/api'), closing);
     }
+  }
+
+  /** Only the topic itself knows which keys of a prefix it has. */
+  async #keysIn(propagator: Topic['propagator']): Promise<ReadonlySet<string>> {
+    if (this.#keys.prefix === null) return this.#keys.listed;
+    const keys = new Set<string>();
+    for await (const events of propagator.scan(this.#options.services.closing))
+      for (const { partitionkey = '' } of events) if (this.#keys.has(partitionkey)) keys.add(partitionkey);
+    return keys;
+  }
+
+  /** State in memory or on Kafka is in no local topic. */
+  #findInStores(): void {
+    const { prefix } = this.#keys;
+    if (prefix === null) return;
+    const range = pageRange({ prefix, limit: ERASE_KEYS_MAX });
+    for (const { mirror } of this.#sinks.map(({ intake }) => intake.store))
+      for (const key of mirror.attempt(() => mirror.read((records) => records.keyNames(range))) ?? []) this.#found.add(key);
   }
 
   /** Their records stay, and a redrive would bring the keys back. */
@@ -216,6 +239,7 @@ export class Erasure {
 
   async #eraseTopics(allEnds: NonNullable<EraseIntent['ends']>, mode: 'erase' | 'count'): Promise<EraseResult> {
     const { intent, local } = this.#options;
+    const { keys, prefix } = intent;
     const names = await local.names();
     const topics: { readonly topic: string; readonly records: number }[] = [];
     const left: NotErased[] = [];
@@ -223,15 +247,22 @@ export class Erasure {
       const found = this.#topics.get(topic);
       if (found === undefined || !names.includes(topic)) continue;
       const content = found.type === 'state' ? { ...found, entries: await this.#operatorEntries(topic, left) } : found;
-      const request = { rule: { keys: intent.keys, content }, ends, isDryRun: mode === 'count' };
+      const request = { rule: { keys, ...(prefix !== undefined && { prefix }), content }, ends, isDryRun: mode === 'count' };
       const erased = await this.#wait(local.erase(topic, request));
       topics.push({ topic, records: erased.records });
       left.push(...erased.left);
       for (const key of erased.keys) this.#found.add(key);
     }
     left.push(...(await this.#keylessReplies(names)), ...this.#leftInPipelines(), ...this.#leftInTopics(names), COPIES);
-    const notFound = topics.length === 0 ? [] : intent.keys.filter((key) => !this.#found.has(key));
-    return { pipelines: this.#configs.map(({ name }) => name), topics, left, ...(notFound.length > 0 && { notFound }) };
+    const result = { pipelines: this.#configs.map(({ name }) => name), topics, left };
+    if (prefix !== undefined) {
+      const found = [...this.#found].slice(0, ERASE_KEYS_MAX).sort();
+      // From both ends, so that they show if the prefix reaches into another tenant.
+      const examples = found.filter((_, at) => at < EXAMPLES_MAX / 2 || at >= found.length - EXAMPLES_MAX / 2);
+      return { ...result, found: { count: found.length, examples } };
+    }
+    const notFound = topics.length === 0 ? [] : keys.filter((key) => !this.#found.has(key));
+    return { ...result, ...(notFound.length > 0 && { notFound }) };
   }
 
   /** The entries that the keys have or once had, by their keys in the state topic. */

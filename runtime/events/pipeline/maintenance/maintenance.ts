@@ -1,6 +1,7 @@
 /** The long operations on running pipelines: reload, redrive, erase, and the hold for a move. `PipelineLock` says which may overlap. */
 
-import type { EraseOptions, EraseResult } from '../../../../core/events/erase/erase-plan.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
@@ -103,7 +104,7 @@ export class Maintenance {
     }
   }
 
-  async #redrive(options: RedriveOptions, erased?: ReadonlySet<string>): Promise<RedriveReport> {
+  async #redrive(options: RedriveOptions, erased?: KeyMatcher): Promise<RedriveReport> {
     const { letters, name, intake } = this.#running.named(options.pipeline);
     const services = logsFor(name, this.#running.services);
     const { storedName, formerNames } = this.#running.configOf(name);
@@ -122,7 +123,7 @@ export class Maintenance {
     });
   }
 
-  async erase(keys: string | readonly string[], options: EraseOptions): Promise<EraseResult> {
+  async erase(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
     const { localTopics: local } = this.#options;
     if (local === undefined) throw new RangeError('the runtime was started without pipelines');
     const { Erasure, intentOf } = await import('./erase.ts');
@@ -142,7 +143,7 @@ export class Maintenance {
   }
 
   #erasePlace(local: LocalTopics) {
-    const discardLetters = (pipeline: string, keys: ReadonlySet<string>) =>
+    const discardLetters = (pipeline: string, keys: KeyMatcher) =>
       this.#redrive({ pipeline, discards: true }, keys);
     const { config, checked, byName: running, services } = this.#running;
     return { local, config, checked: checked.pipelines, running, services, discardLetters };

@@ -12,6 +12,7 @@
  * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { Limiters } from '../limiters/limiters.ts';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
@@ -202,7 +203,7 @@ class OperatorRunner implements HandlerRunner {
     return sizeOf(output) === 0 ? null : await this.#outcomeOf([], output);
   }
 
-  async erase(keys: ReadonlySet<string>): Promise<DoneOutcome | null> {
+  async erase(keys: KeyMatcher): Promise<DoneOutcome | null> {
     const { chain, changesMax } = this.#options;
     for (const state of (await this.#statesOf([]))?.values() ?? []) {
       // An operator may change one more entry for each that is deleted.

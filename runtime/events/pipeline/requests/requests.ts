@@ -8,6 +8,7 @@
  * process has handled is answered here, and never published. duplicates/duplicates.ts finds the others.
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { createHash } from 'node:crypto';
 import { type CloudEvent, type EventInit, isRecord, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
@@ -220,7 +221,7 @@ export class Requests {
   }
 
   /** The erase has removed the state that had the addresses of these keys' callers, so no later reply will come. */
-  onErased(replyTopic: string, keys: ReadonlySet<string | undefined>): void {
+  onErased(replyTopic: string, keys: KeyMatcher): void {
     const isErased = ({ replier, key, isLater }: PendingReply): boolean =>
       isLater && keys.has(key) && replyTopicOf(replier.config.storedName) === replyTopic;
     for (const [id, callers] of this.#pending)

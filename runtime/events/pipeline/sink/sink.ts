@@ -9,6 +9,7 @@
  * executor.ts shows what happens to an event. The intake, with its scheduler and its store, outlives the sink in a reload.
  */
 
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
 import type { Limiters } from '../limiters/limiters.ts';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
@@ -441,7 +442,7 @@ export class Sink implements IntakeReader {
   }
 
   /** Ends the events of these keys, and deletes their records. Close the intake's gate first. Resolves early on closing. */
-  async erase(keys: ReadonlySet<string>): Promise<void> {
+  async erase(keys: KeySelection): Promise<void> {
     const { runner } = this.#options;
     this.#isErasingEntries = runner.erase !== undefined;
     this.tasks?.onErasing(keys);

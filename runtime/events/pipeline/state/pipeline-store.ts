@@ -5,6 +5,7 @@
  * local store. The store belongs to the intake, so it outlives a reload.
  */
 
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { tombstonesIn } from '../../../../core/events/erase/erased-records.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
@@ -108,7 +109,7 @@ export class PipelineStore {
   }
 
   /** Tombstones for the committed records of these keys, and for one round of their notes. */
-  tombstonesOf(keys: ReadonlySet<string>, isOwn: (partition: number) => boolean): readonly StoreRecord[] {
+  tombstonesOf(keys: KeySelection, isOwn: (partition: number) => boolean): readonly StoreRecord[] {
     return this.mirror.read((records) => tombstonesIn(records, keys, isOwn));
   }
 

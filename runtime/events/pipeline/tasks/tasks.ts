@@ -8,6 +8,7 @@
  * Starts and aborts follow from committed records alone, so they are the same after a restart, and nothing here outlives a reload.
  */
 
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
@@ -77,7 +78,7 @@ export class Tasks {
   #loads: number | null = null;
   /** Tasks that are no longer busy, and may have been passed over meanwhile. */
   readonly #freed = new Set<string>();
-  #erasing: ReadonlySet<string | null> | null = null;
+  #erasing: KeyMatcher | null = null;
   /** Elapsed times: when it has more to do, and until when it leaves the process to suspect events. */
   #nextMs = Infinity;
   #suspectsMs = 0;
@@ -212,7 +213,7 @@ export class Tasks {
   }
 
   /** Ends the keys' tasks, and starts none of them while their records are removed. @param keys  null once that is over */
-  onErasing(keys: ReadonlySet<string> | null): void {
+  onErasing(keys: KeyMatcher | null): void {
     this.#erasing = keys;
     this.#revoke(({ key }) => keys?.has(key) === true, 'its key was erased');
   }

@@ -1,5 +1,6 @@
 /** The memory that an erase needs does not grow with a key's history. */
 
+import { KeySelection } from '../../../../../core/events/envelope/key-selection.ts';
 import { ROUND_NOTES_MAX, tombstonesIn } from '../../../../../core/events/erase/erased-records.ts';
 import { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import { memoryStore } from '../../../../../core/events/store/ordered-store.ts';
@@ -14,7 +15,7 @@ t('a long timeline is erased in rounds, and the notes of other processes take no
     records.apply({ type: 'note', partition: index < 100 ? 1 : 0, name, text: '{}', expiresMs: 1 });
   }
   const round = (): number => {
-    const tombstones = tombstonesIn(records, new Set(['ada']), (partition) => partition === 0);
+    const tombstones = tombstonesIn(records, new KeySelection({ keys: ['ada'] }), (partition) => partition === 0);
     for (const tombstone of tombstones) records.apply(tombstone);
     return tombstones.length;
   };

@@ -1,5 +1,7 @@
 /** Erasing a key in a test topology, in memory and on the log. */
 
+import { ROUND_KEYS_MAX } from '../../../../../core/events/erase/erased-records.ts';
+import { PathRig } from '../../../../support/path-rig.ts';
 import { defineOperator } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from 'threadkeeper/testing';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
@@ -57,5 +59,47 @@ for (const propagator of ['memory', 'log']) {
     await topology.close();
   });
 }
+
+for (const propagator of ['memory', 'log']) {
+  t(`${propagator}: a prefix erases the state, the backlog and the delayed events of one tenant`, async () => {
+    const started: string[] = [];
+    const rig = await PathRig.start({
+      hasState: true,
+      config: { propagator },
+      settings: { limits: { perTenant: {} } },
+      topic: { partitions: 12 },
+      handler: (clock) => ({
+        async handle({ partitionkey = '' }, { signal }) {
+          started.push(partitionkey);
+          await clock.wait(1000, signal);
+          return { state: 1 };
+        },
+      }),
+    });
+    const keys = (stem: string) => Array.from({ length: 40 }, (_, n) => `${stem}${n}`);
+    await rig.publish(keys('acme/later'), { notbefore: new Date(rig.clock.now() + 60_000).toISOString() });
+    await rig.publish([...keys('acme/'), ...keys('acme0/'), 'acme']);
+    await rig.clock.advance(9500);
+    await rig.during(rig.pipelines.erase({ prefix: 'acme/' }), () => false);
+    started.length = 0;
+    await rig.clock.advance(HOUR_MS);
+    assert.equal([started.filter((key) => key.startsWith('acme/')), rig.status.keys, rig.status.stored], [[], 41, 0]);
+    await rig.close();
+  });
+}
+
+t('a prefix may have more keys than one round, and what could erase too much is refused', async () => {
+  const topology = await testTopology({ pipelines: [{ name: 'carts', topic: 'items', handler: { use: customer } }] });
+  const count = ROUND_KEYS_MAX + 10;
+  await topology.publish('items', Array.from({ length: count }, (_, n) => of(`acme/${n}`, 'add')));
+  const misplaced = { prefix: 'acme/', dryRun: true };
+  await assert.rejects(topology.erase(misplaced), /found dryRun: options go in the second argument/);
+  await assert.rejects(topology.erase('ada', misplaced), /keys or a prefix, not both/);
+  await assert.rejects(topology.erase({ prefix: '' }), /would erase every key/);
+  await assert.rejects(topology.erase({ prefix: '😀'.slice(0, 1) }), /whole characters/);
+  assert.is((await topology.erase({ prefix: 'acme/' })).found?.count, count);
+  assert.is((await topology.erase({ prefix: 'acme/' }, { dryRun: true })).found?.count, 0);
+  await topology.close();
+});
 
 t.run();
