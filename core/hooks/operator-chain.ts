@@ -9,8 +9,8 @@
  * most `OUTPUTS_MAX` outputs.
  */
 
-import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
+import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';

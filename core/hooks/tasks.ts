@@ -13,6 +13,8 @@ export interface TaskSetting<Data = unknown> {
   readonly timeoutMs?: number | undefined;
   /** Default: the handler's. */
   readonly retry?: Partial<EventRetryPolicy> | undefined;
+  /** The entry of `limiters` that its calls count against. Default: the handler's. */
+  readonly limiter?: string | undefined;
   /** Sends a request instead of calling `runTask`. The reply is the task's result. */
   readonly request?: TaskRequest | undefined;
 }

@@ -41,10 +41,11 @@ export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-lett
 export type { TimelineOptions } from '../events/pipeline/keys/timelines.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
 export type {
+  LimiterStatus,
   ParkedEvent,
   PipelineStatus,
   PipelinesStatus,
-  LimiterStatus, TasksStatus,
+  TasksStatus,
 } from '../events/pipeline/status/pipeline-status.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';

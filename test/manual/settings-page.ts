@@ -78,7 +78,11 @@ const PIPELINES: readonly Group[] = [
     settings: HANDLING_SETTINGS,
   },
   { title: 'Retries', about: '`retry`:', settings: EVENT_RETRY_SETTINGS },
-  { title: 'Rate limits', about: '`limits` of a handler, its `perKey` and `perTenant`, and an entry of `limiters`:', settings: pipeline.LIMIT_SETTINGS },
+  {
+    title: 'Rate limits',
+    about: '`limits` of a handler, its `perKey` and `perTenant`, and an entry of `limiters`:',
+    settings: pipeline.LIMIT_SETTINGS,
+  },
   { title: 'Schemas of topics', about: 'An entry of `schemas`:', settings: TOPIC_SCHEMA_SETTINGS },
   { title: 'The timeline', about: 'The `timeline` section:', settings: pipeline.TIMELINE_SETTINGS },
 ];

@@ -117,9 +117,15 @@ t('erase --prefix previews and erases a tenant, and refuses an empty prefix or o
   for (const key of ['acme/1', 'acme2/1']) await events('set-state', 'visits', '--key', key, '1');
   assert.match((await piped('', 'erase', '--prefix', '', '--yes')).stderr, 'would erase every key');
   assert.match((await piped('', 'erase', '--prefix', 'acme', '/', '--yes')).stderr, 'either keys or one --prefix');
-  assert.match((await piped('no\n', 'erase', '--prefix', 'acme/')).stdout, /^keys: 1, such as "acme\/1"\n.*nothing was erased/s);
+  assert.match(
+    (await piped('no\n', 'erase', '--prefix', 'acme/')).stdout,
+    /^keys: 1, such as "acme\/1"\n.*nothing was erased/s,
+  );
   await events('erase', '--prefix', 'acme/', '--yes');
-  assert.equal(JSON.parse((await events('erase', '--prefix', 'acme', '--yes', '--json')).stdout).found, { count: 1, examples: ['acme2/1'] });
+  assert.equal(JSON.parse((await events('erase', '--prefix', 'acme', '--yes', '--json')).stdout).found, {
+    count: 1,
+    examples: ['acme2/1'],
+  });
 });
 
 t('erase reads keys from stdin, and names those without records', async () => {

@@ -1,12 +1,12 @@
 /** `runtime.erase`: a marked key goes down every path, and is erased under load. */
 
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
-import { once } from 'node:events';
 import { defineHandler } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { storeEvent } from '../../core/events/state/record-format.ts';
@@ -438,56 +438,62 @@ t('a continuous backup follows erases under load, and restores everything but th
 });
 
 for (const by of ['key', 'prefix']) {
-t(
-  `over Kafka, by ${by}, it deletes the state, skips the backlog, discards dead letters, writes tombstones, and says what stays`,
-  async () => {
-    const ensemble = { clientPort: 0, replicas: 1, inMemory: true };
-    const broker = await start({ config: { ensemble: { ...ensemble, kafkaPort: 0 } }, log: () => {} });
-    const brokers = [`127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`];
-    const dataDir = join(directory.path, `kafka-${by}`);
-    const runtime = await start({
-      config: {
-        ensemble: { clientPort: 0, replicas: 1, dataDir },
-        propagator: { use: 'kafka', options: { brokers } },
-        topics: { table: { cleanup: 'compact' } },
-        pipelines: [{ name: 'carts', topic: 'items', handler: customer }],
-      },
-      log: () => {},
-    });
-    const mark = newMark();
-    const add = (data: string) => ({ type: 'add', partitionkey: mark, data });
-    try {
-      await runtime.request('items', add('old'));
-      for (const partitionkey of [mark, 'bob', mark])
-        await assert.rejects(runtime.request('items', { type: 'fail', partitionkey }), /it fails/);
-      await runtime.pipelines.pause('carts');
-      await runtime.publish('items', add('unread'));
-      await runtime.publish('table', add('row'));
-      const { left } = await runtime.erase(by === 'key' ? mark : { prefix: mark.slice(0, 8) }, { topics: ['table'] });
-      assert.equal(filesWith(dataDir, mark), []);
-      const withTombstones = left.flatMap(({ detail }) => /^topic (\S+) is external: it gets/.exec(detail)?.[1] ?? []);
-      assert.equal(withTombstones, ['table', 'carts.state']);
-      assert.ok(left.some(({ detail }) => detail.startsWith('topic items is external: it keeps the records. Unread')));
-      const { events } = await (await (await broker.eventLog()).reader('table')).read(0, 0, 1 << 20);
-      assert.equal(
-        events.map(({ event }) => [event.partitionkey, event.data]),
-        [[mark, 'row'], [mark, undefined]],
-      );
-      await runtime.pipelines.resume('carts');
-      await runtime.request('items', add('new'));
-      assert.equal(await runtime.stateOf('carts', mark), ['new']);
-      const { letters } = await runtime.pipelines.redrive({ pipeline: 'carts' });
-      assert.equal(
-        letters.map(({ event }) => propertiesOf(event).partitionkey),
-        ['bob'],
-      );
-    } finally {
-      await runtime.stop();
-      await broker.stop();
-    }
-  },
-);
-
+  t(
+    `over Kafka, by ${by}, it deletes the state, skips the backlog, discards dead letters, writes tombstones, and says what stays`,
+    async () => {
+      const ensemble = { clientPort: 0, replicas: 1, inMemory: true };
+      const broker = await start({ config: { ensemble: { ...ensemble, kafkaPort: 0 } }, log: () => {} });
+      const brokers = [`127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`];
+      const dataDir = join(directory.path, `kafka-${by}`);
+      const runtime = await start({
+        config: {
+          ensemble: { clientPort: 0, replicas: 1, dataDir },
+          propagator: { use: 'kafka', options: { brokers } },
+          topics: { table: { cleanup: 'compact' } },
+          pipelines: [{ name: 'carts', topic: 'items', handler: customer }],
+        },
+        log: () => {},
+      });
+      const mark = newMark();
+      const add = (data: string) => ({ type: 'add', partitionkey: mark, data });
+      try {
+        await runtime.request('items', add('old'));
+        for (const partitionkey of [mark, 'bob', mark])
+          await assert.rejects(runtime.request('items', { type: 'fail', partitionkey }), /it fails/);
+        await runtime.pipelines.pause('carts');
+        await runtime.publish('items', add('unread'));
+        await runtime.publish('table', add('row'));
+        const { left } = await runtime.erase(by === 'key' ? mark : { prefix: mark.slice(0, 8) }, { topics: ['table'] });
+        assert.equal(filesWith(dataDir, mark), []);
+        const withTombstones = left.flatMap(
+          ({ detail }) => /^topic (\S+) is external: it gets/.exec(detail)?.[1] ?? [],
+        );
+        assert.equal(withTombstones, ['table', 'carts.state']);
+        assert.ok(
+          left.some(({ detail }) => detail.startsWith('topic items is external: it keeps the records. Unread')),
+        );
+        const { events } = await (await (await broker.eventLog()).reader('table')).read(0, 0, 1 << 20);
+        assert.equal(
+          events.map(({ event }) => [event.partitionkey, event.data]),
+          [
+            [mark, 'row'],
+            [mark, undefined],
+          ],
+        );
+        await runtime.pipelines.resume('carts');
+        await runtime.request('items', add('new'));
+        assert.equal(await runtime.stateOf('carts', mark), ['new']);
+        const { letters } = await runtime.pipelines.redrive({ pipeline: 'carts' });
+        assert.equal(
+          letters.map(({ event }) => propertiesOf(event).partitionkey),
+          ['bob'],
+        );
+      } finally {
+        await runtime.stop();
+        await broker.stop();
+      }
+    },
+  );
 }
 
 /** Each key starts a child in the other pipeline, without end, beside a task that never ends. */
@@ -522,7 +528,10 @@ t('a tenant is in no file after an erase by prefix, although its children keep c
     await runtime.publish('mails', { type: 'mail', partitionkey: `${prefix}stateless` });
     const { found } = await remote.erase({ prefix }, { topics: ['mails'], dryRun: true });
     assert.equal(found, { count: 2, examples: [`${prefix}cart`, `${prefix}stateless`] });
-    await runtime.publish('odd', ['a', 'b', 'c'].map((line) => ({ type: 'born', partitionkey: `${prefix}${line}1` })));
+    await runtime.publish(
+      'odd',
+      ['a', 'b', 'c'].map((line) => ({ type: 'born', partitionkey: `${prefix}${line}1` })),
+    );
     await eventually(() => runtime.stateOf('odd', `${prefix}c5`));
     await remote.erase({ prefix }, { topics: ['mails'] });
     assert.equal(filesWith(dataDir, mark), []);

@@ -1,5 +1,5 @@
 /**
- * Tenants and priorities under a seeded world on a virtual clock, with bursts, kills, and reloads that change the limits. Odd seeds run
+ * Tenants, priorities and a limiter under a seeded world on a virtual clock, with bursts, kills, and reloads that change the limits. Odd seeds run
  * their jobs as events, and even ones as tasks. A model that sees only the handler's calls checks E230 and E231 of core/SPEC.md.
  */
 
@@ -42,6 +42,8 @@ class World {
   /** By lane: the tenants that have started a job of its priority while it could have started one. */
   readonly #passedBy = new Map<string, Set<string>>();
   #limits: { concurrent: number | null; perSecond: number | null } = { concurrent: null, perSecond: null };
+  /** How many calls the slots and the limiter allow. */
+  #places = SLOTS;
   #startedMs = 0;
   #count = 0;
   #restarts = 0;
@@ -59,7 +61,7 @@ class World {
     for (let step = 0; step < STEPS; step += 1) {
       await this.#send(this.#chance() < 0.15 ? 30 : 2);
       await rig.clock.advance(this.#chance() * 400);
-      const [idle] = this.#running.size < SLOTS ? this.#startable() : [];
+      const [idle] = this.#running.size < this.#places ? this.#startable() : [];
       this.#check(idle === undefined, `a slot is idle while job ${idle?.id} may start`);
       if (rig.status.stored > rig.status.inFlight) reached.add('backlog');
       for (const { heldBy } of rig.status.tenants ?? []) reached.add(heldBy);
@@ -90,10 +92,18 @@ class World {
   /** Starts a handler with new limits. */
   async #change(start: () => Promise<void>): Promise<void> {
     this.#limits = { concurrent: this.#pick([null, 1, 2, 3]), perSecond: this.#pick([null, null, 4, 10]) };
+    const shared = this.#pick([null, null, 2, 3]);
+    this.#places = shared ?? SLOTS;
     this.#rig.options = {
       ...this.#rig.options,
       ...(this.#hasTasks && { declares: { tasks: true } }),
-      settings: { concurrency: SLOTS, priorities: true, limits: { perTenant: { ...this.#limits, burst: BURST } } },
+      config: { limiters: { api: { concurrent: shared } } },
+      settings: {
+        concurrency: SLOTS,
+        limiter: shared && 'api',
+        priorities: true,
+        limits: { perTenant: { ...this.#limits, burst: BURST } },
+      },
       pipeline: { inFlightMax: 16 },
       topic: { partitions: 3 },
     };
@@ -122,7 +132,10 @@ class World {
   #onStart(job: Job): void {
     const { id, tenant, key } = job;
     const tokens = this.#tokensOf(tenant);
-    this.#check(this.#running.size < SLOTS && this.#hasPlace(tenant) && tokens > 1 - 1e-4, `job ${id} exceeds a limit`);
+    this.#check(
+      this.#running.size < this.#places && this.#hasPlace(tenant) && tokens > 1 - 1e-4,
+      `job ${id} exceeds a limit`,
+    );
     this.#check([...this.#open.values()].find((one) => one.key === key) === job, `job ${id} overtakes one of its key`);
     // A new process starts what is stored before it has read its topic again.
     if (this.#rig.clock.now() > this.#startedMs) this.#checkOrder(job);
@@ -191,7 +204,7 @@ t(
       await new World(seed).play();
       await PathRig.closeAll();
     }
-    const missed = ['backlog', 'concurrency', 'perTenant.concurrent', 'perTenant.perSecond'].filter(
+    const missed = ['backlog', 'concurrency', 'limiter', 'perTenant.concurrent', 'perTenant.perSecond'].filter(
       (one) => !reached.has(one),
     );
     if (seeds.length >= 4) assert.equal(missed, []);

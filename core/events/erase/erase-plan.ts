@@ -65,7 +65,8 @@ export function checkKeys(given: KeysToErase): SelectedKeys {
 function checkPrefix({ prefix, ...others }: { readonly prefix: unknown }): string {
   const [other] = Object.keys(others);
   // A misplaced `dryRun` must not erase anything.
-  if (other !== undefined) throw new TypeError(`expected only prefix, found ${other}: options go in the second argument`);
+  if (other !== undefined)
+    throw new TypeError(`expected only prefix, found ${other}: options go in the second argument`);
   if (typeof prefix !== 'string' || /\p{Surrogate}/u.test(prefix))
     throw new TypeError('expected a string of whole characters as prefix, such as "acme/"');
   if (prefix === '') throw new RangeError('an empty prefix would erase every key: give one such as "acme/"');

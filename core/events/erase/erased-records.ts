@@ -1,9 +1,8 @@
 /** Decides which records of a topic belong to the keys of an erase. A rule is plain data, because it travels to a partition's owner. */
 
-import { pageRange } from '../store/ordered-store.ts';
-import { KeySelection, type SelectedKeys } from '../envelope/key-selection.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { keyText } from '../envelope/kafka-binding.ts';
+import { KeySelection, type SelectedKeys } from '../envelope/key-selection.ts';
 import { readStateEvent } from '../operators/state-log.ts';
 import { eventIn, type RecordOrigin } from '../records/event-reader.ts';
 import type { RecordView } from '../records/record-view.ts';
@@ -20,6 +19,7 @@ import {
   readStoreEvent,
   type StoreRecord,
 } from '../state/record-format.ts';
+import { pageRange } from '../store/ordered-store.ts';
 
 export type TopicContent =
   | { readonly type: 'events' }

@@ -92,5 +92,5 @@ function settingOf(task: StoredTask, value: string): object {
   const end = isOpen(task) ? null : endIn(value);
   const content = end === null ? valueIn(value) : end.type === 'done' ? valueIn(end.result) : end.error;
   const progress = { id, attempt, dueMs, isAborted, isUncertain, end: end?.type, value: content };
-  return { data: valueIn(data), timeoutMs, retry, request: task.request, progress };
+  return { data: valueIn(data), timeoutMs, retry, limiter: task.limiter, request: task.request, progress };
 }

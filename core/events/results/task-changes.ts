@@ -1,6 +1,17 @@
 /** Checks the `tasks` of a handler's result, and what `runTask` returns or throws. Turns them into plain data. */
 
-import { type Field, flag, number, object, oneOf, optional, textLike, unknownKey, written } from '../../kit/fields.ts';
+import {
+  derived,
+  type Field,
+  flag,
+  number,
+  object,
+  oneOf,
+  optional,
+  textLike,
+  unknownKey,
+  written,
+} from '../../kit/fields.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { RETRY_SETTINGS } from '../../kit/retry.ts';
@@ -16,8 +27,9 @@ const DATA_MAX = 200 * 1024;
 const CAUSES_MAX = 5;
 const ERROR_TEXT_MAX = 4000;
 
-const NAMES = ['data', 'timeoutMs', 'retry', 'request'];
+const NAMES = ['data', 'timeoutMs', 'retry', 'limiter', 'request'];
 const OPTIONS = written({
+  limiter: derived(textLike({ expected: 'the name of a limiter', pattern: /^[\w.-]+$/ })),
   timeoutMs: number({ min: 1, max: 86_400_000, otherwise: 1 }),
   retry: written({ ...RETRY_SETTINGS, unavailableMs: number({ min: 0, whole: true, otherwise: 0 }) }),
 });
@@ -72,14 +84,18 @@ export function taskChangesOf(
 function parseSetting(
   at: string,
   setting: Readonly<Record<string, unknown>>,
-): Pick<NewTask, 'data' | 'timeoutMs' | 'retry'> {
+): Pick<NewTask, 'data' | 'timeoutMs' | 'retry' | 'limiter'> {
   const unknown = Object.keys(setting).find((name) => !NAMES.includes(name) && setting[name] !== undefined);
   if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
-  const { data, timeoutMs, retry = {}, request } = setting;
+  const { data, timeoutMs, retry = {}, limiter, request } = setting;
   if (request !== undefined && setting.retry !== undefined)
     throw new NonRetryableError(`${at}.retry: a request is sent once, and the pipeline that replies retries its event`);
+  if (request !== undefined && limiter !== undefined)
+    throw new NonRetryableError(
+      `${at}.limiter: a request is not limited: give the limiter to the handler that replies`,
+    );
   const options =
-    request === undefined ? read(OPTIONS, { timeoutMs, retry }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
+    request === undefined ? read(OPTIONS, { timeoutMs, retry, limiter }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
   return { ...options, data: taskValueText(data, `${at}.data`, DATA_MAX) };
 }
 

@@ -11,12 +11,11 @@
  * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
  */
 
-import type { KeyMatcher } from '../envelope/key-selection.ts';
-import type { LimiterMember } from './shared-limiter.ts';
 import { invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
+import type { KeyMatcher } from '../envelope/key-selection.ts';
 import { firingOf, isFiring } from '../state/key-record.ts';
 import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/record-format.ts';
 import { isSet } from '../state/set-state.ts';
@@ -33,6 +32,7 @@ import { IndexPlan, type IndexPolicy, LONG_WAIT_MS } from './index-plan.ts';
 import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
 import { PendingEvent, type Status, StatusCounts } from './pending-event.ts';
 import type { Retry } from './poison.ts';
+import type { LimiterMember } from './shared-limiter.ts';
 import { PendingTimer, Timers } from './timers.ts';
 import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
 
@@ -336,7 +336,8 @@ export class Scheduler {
       const queue = this.#fair === null ? this.#ready.peek() : this.#fair.peek(now);
       if (queue === 'again') continue;
       if (queue === undefined || this.#limiter.room(this.#active, now.elapsedMs) <= 0) return null;
-      if (this.#mayStart(queue, now)) return this.#sharedFor(queue.cursor)?.room(now.elapsedMs) === 0 ? null : queue.cursor;
+      if (this.#mayStart(queue, now))
+        return this.#sharedFor(queue.cursor)?.room(now.elapsedMs) === 0 ? null : queue.cursor;
       this.#ready.shift();
       queue.isReady = false;
       this.#reschedule(queue);
@@ -827,7 +828,12 @@ export class Scheduler {
     let { next } = first;
     if (next !== null && !first.isSolitary) {
       const limiter = this.#limiter;
-      const room = Math.min(max, limiter.room(this.#active, elapsedMs), limiter.roomOf(queue.key, elapsedMs), this.shared?.room(elapsedMs) ?? max);
+      const room = Math.min(
+        max,
+        limiter.room(this.#active, elapsedMs),
+        limiter.roomOf(queue.key, elapsedMs),
+        this.shared?.room(elapsedMs) ?? max,
+      );
       for (; next?.status === 'queued' && count < room; next = next.next) {
         if (next.isSolitary || next.partition !== first.partition || this.#isExpired(next, now)) break;
         this.#counts.move(next, 'start');

@@ -21,6 +21,7 @@ export type LimiterHold = 'concurrent' | 'perSecond' | 'paused' | 'missing';
 /** One pipeline's use of a limiter. */
 export interface LimiterMember {
   readonly running: number;
+  isWaiting(): boolean;
   /** How many calls it may start now. Ask only if one is ready: at 0, the member waits for an offer. */
   room(nowMs: number): number;
   onStarted(count: number, nowMs: number): void;
@@ -63,6 +64,7 @@ export class SharedLimiter {
   join(start: () => void): LimiterMember {
     const member = {
       running: 0,
+      isWaiting: (): boolean => this.#waiting.has(member),
       room: (nowMs: number): number => this.#roomOf(member, nowMs),
       onStarted: (count: number, nowMs: number): void => {
         this.#bucket?.take(count, nowMs);

@@ -1,5 +1,5 @@
 /**
- * Finds the first task that may start among ready tasks that stay in the store: all of a pipeline, or those of one lane.
+ * Finds the first task that may start among ready tasks that stay in the store: those of one limiter, or of one lane.
  *
  * A cursor passes over each sorted range once, and opens the tasks' keys. An open key finds its own tasks until it has none left. So a
  * ready task is ahead of its cursor or its key is open, and a key with many tasks hides no other.
@@ -16,10 +16,12 @@ const OPEN_KEYS_MAX = 4096;
 const PASSES_MAX = 1000;
 
 export interface TaskSearch {
-  firstIn(range: number, from: string): ReadyEntry | null;
+  firstIn(range: number, from: string, limiter: string | undefined): ReadyEntry | null;
   /** Null closes the key. */
-  firstOf(key: string): ReadyEntry | null;
+  firstOf(key: string, limiter: string | undefined): ReadyEntry | null;
   mayStart(key: string): boolean;
+  /** Whether the limiter lets a task start. Ask only for one that needs nothing else. */
+  hasRoom(limiter: string | undefined): boolean;
   /** How many keys have calls running. */
   readonly busyKeys: number;
   readonly hasSlot: boolean;
@@ -32,9 +34,14 @@ interface Cursor {
 }
 
 export class TaskLine {
+  readonly #limiter: string | undefined;
   readonly #cursors = new Map<number, Cursor>();
   /** Each with its next task, if that has been read. */
   readonly #open = new Map<string, ReadyEntry | undefined>();
+
+  constructor(limiter: string | undefined) {
+    this.#limiter = limiter;
+  }
 
   get hasOpenKeys(): boolean {
     return this.#open.size > 0;
@@ -80,17 +87,46 @@ export class TaskLine {
   #firstCursor(search: TaskSearch): Cursor | null {
     let first: Cursor | null = null;
     for (const [range, cursor] of this.#cursors) {
-      if (cursor.first === undefined) cursor.first = search.firstIn(range, cursor.from);
+      if (cursor.first === undefined) cursor.first = search.firstIn(range, cursor.from, this.#limiter);
       if (earlier(first?.first ?? null, cursor.first) === cursor.first) first = cursor;
     }
     return first;
   }
 
   #nextOf(key: string, search: TaskSearch): ReadyEntry | null {
-    const next = this.#open.get(key) ?? search.firstOf(key);
+    const next = this.#open.get(key) ?? search.firstOf(key, this.#limiter);
     if (next === null) this.#open.delete(key);
     else this.#open.set(key, next);
     return next !== null && search.mayStart(key) ? next : null;
+  }
+}
+
+/** The lines of a pipeline whose tenants don't take turns: one for each limiter, with a range for each partition. */
+export class LimiterLines {
+  readonly #lines = new Map<string | undefined, TaskLine>();
+
+  lineFor({ limiter }: Pick<ReadyEntry, 'limiter'>): TaskLine {
+    const line = this.#lines.get(limiter) ?? new TaskLine(limiter);
+    this.#lines.set(limiter, line);
+    return line;
+  }
+
+  open(key: string): void {
+    for (const line of this.#lines.values()) line.open(key);
+  }
+
+  onChanged(key: string): void {
+    for (const line of this.#lines.values()) line.onChanged(key);
+  }
+
+  first(search: TaskSearch): ReadyEntry | 'later' | null {
+    let best: ReadyEntry | null = null;
+    for (const [limiter, line] of this.#lines) {
+      const next = line.first(search);
+      if (next === 'later') return next;
+      if (next !== null && search.hasRoom(limiter)) best = earlier(best, next);
+    }
+    return best;
   }
 }
 

@@ -4,10 +4,12 @@
  * Ready tasks stay in the store, and task-line.ts searches them. Where tenants take turns, fair/fair-tasks.ts has a line for each lane.
  */
 
+import type { Failure } from '../results/failure.ts';
 import type { ReadyEntry } from '../tasks/task-index.ts';
 import { FairTasks, type TaskLanes } from './fair/fair-tasks.ts';
 import { AttemptLimiter, type HandlingLimits } from './handling-limits.ts';
-import { TaskLine, type TaskSearch } from './task-line.ts';
+import type { LimiterMember } from './shared-limiter.ts';
+import { LimiterLines, type TaskSearch } from './task-line.ts';
 
 /** Calls of one key at once. */
 const KEY_CALLS_MAX = 100;
@@ -16,10 +18,14 @@ interface TaskQueueOptions extends TaskLanes {
   /** How many keys may have calls running. */
   readonly slots: number;
   readonly limits: HandlingLimits;
-  readonly firstIn: (home: number, from: string) => ReadyEntry | null;
+  readonly firstIn: TaskSearch['firstIn'];
   /** Skips the tasks that have started. */
-  readonly firstOf: (key: string) => ReadyEntry | null;
+  readonly firstOf: TaskSearch['firstOf'];
+  /** Without a name: the handler's limiter, if it has one. */
+  readonly limiterOf: (name: string | undefined) => LimiterMember | null;
 }
+
+type Call = Pick<ReadyEntry, 'key' | 'limiter'>;
 
 /** A key that has a slot. */
 interface BusyKey {
@@ -31,13 +37,13 @@ interface BusyKey {
 export class TaskQueue {
   /** After `peek` has found nothing: the elapsed time at which it may, even if no call ends, and what stopped it. */
   nextMs = Infinity;
-  heldBy: 'slots' | 'limits' | 'key' | 'tenant' | null = null;
+  heldBy: 'slots' | 'limits' | 'limiter' | 'key' | 'tenant' | null = null;
   /** Null unless tenants take turns. */
   readonly fair: FairTasks | null;
   readonly #options: TaskQueueOptions;
   readonly #limiter: AttemptLimiter;
   readonly #busy = new Map<string, BusyKey>();
-  #line = new TaskLine();
+  #lines = new LimiterLines();
   #calls = 0;
 
   constructor(options: TaskQueueOptions) {
@@ -50,21 +56,24 @@ export class TaskQueue {
   /** Follows these partitions, each from its start. */
   reset(homes: readonly number[]): void {
     if (this.fair !== null) return this.fair.reset(this.#busy.keys());
-    this.#line = new TaskLine();
-    for (const home of homes) this.#line.follow(home);
-    for (const key of this.#busy.keys()) this.#line.open(key);
+    this.#lines = new LimiterLines();
+    for (const home of homes) {
+      const named = this.#options.read((index) => index.limitersIn(home));
+      for (const limiter of [undefined, ...named]) this.#lines.lineFor({ limiter }).follow(home);
+    }
+    for (const key of this.#busy.keys()) this.#lines.open(key);
   }
 
   /** The task may have become ready. */
   onReady(task: ReadyEntry): void {
-    const line = this.fair?.lineFor(task) ?? this.#line;
+    const line = (this.fair ?? this.#lines).lineFor(task);
     if (this.#busy.has(task.key)) line.open(task.key);
     else line.onReady(this.fair === null ? task.home : 0, task);
   }
 
   /** One of the key's tasks may no longer be ready. */
   onChanged(key: string): void {
-    (this.fair ?? this.#line).onChanged(key);
+    (this.fair ?? this.#lines).onChanged(key);
   }
 
   peek(elapsedMs: number): ReadyEntry | null {
@@ -80,24 +89,38 @@ export class TaskQueue {
       return startMs;
     };
     const mayStart = (key: string): boolean => startMsOf(key) <= elapsedMs;
-    const search: TaskSearch = { firstIn, firstOf, mayStart, hasSlot, busyKeys: this.#busy.size };
-    const next = this.fair === null ? this.#line.first(search) : this.fair.first(search, startMsOf, elapsedMs);
+    const hasRoom = (limiter: string | undefined): boolean => {
+      if (this.#options.limiterOf(limiter)?.room(elapsedMs) !== 0) return true;
+      this.heldBy = 'limiter';
+      return false;
+    };
+    const search: TaskSearch = { firstIn, firstOf, mayStart, hasRoom, hasSlot, busyKeys: this.#busy.size };
+    const next = this.fair === null ? this.#lines.first(search) : this.fair.first(search, startMsOf, elapsedMs);
     if (this.fair?.isEmpty === false) this.heldBy ??= 'tenant';
     this.nextMs = next === 'later' ? elapsedMs : Math.min(this.nextMs, this.fair?.nextMs ?? Infinity);
     return next === 'later' ? null : next;
   }
 
   /** The task that `peek` has found last has started. */
-  onStarted(key: string, elapsedMs: number): void {
+  onStarted({ key, limiter }: Call, elapsedMs: number): void {
     const { calls = 0, starts = 0 } = this.#busy.get(key) ?? {};
     this.#calls += 1;
     this.#busy.set(key, { calls: calls + 1, starts: starts + 1 });
     this.#limiter.spend(key, 1, elapsedMs);
+    this.#options.limiterOf(limiter)?.onStarted(1, elapsedMs);
     this.fair?.onStarted(key, elapsedMs);
+    // Its tasks in other lines need no slot now.
+    if (calls === 0) (this.fair ?? this.#lines).open(key);
     this.onChanged(key);
   }
 
-  onEnded(key: string): void {
+  onFailed({ limiter }: Call, failure: Failure, elapsedMs: number): void {
+    this.#options.limiterOf(limiter)?.onFailed(failure, elapsedMs);
+  }
+
+  onEnded({ key, limiter }: Call): void {
+    const shared = this.#options.limiterOf(limiter);
+    shared?.setRunning(shared.running - 1);
     const busy = this.#busy.get(key);
     this.#calls -= 1;
     if (busy === undefined || --busy.calls === 0) this.#busy.delete(key);

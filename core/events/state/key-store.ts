@@ -185,8 +185,16 @@ export class KeyStore {
   }
 
   /** The first keys with a prefix that have delayed events, or events with a rank, in these partitions. */
-  waitingKeys(kind: 'delayed' | 'ranked', prefix: string, isOwn: (partition: number) => boolean, limit: number): string[] {
-    const range = pageRange({ prefix: (kind === 'delayed' ? 'x' : 'b') + JSON.stringify(prefix).slice(0, -1), limit: 1 });
+  waitingKeys(
+    kind: 'delayed' | 'ranked',
+    prefix: string,
+    isOwn: (partition: number) => boolean,
+    limit: number,
+  ): string[] {
+    const range = pageRange({
+      prefix: (kind === 'delayed' ? 'x' : 'b') + JSON.stringify(prefix).slice(0, -1),
+      limit: 1,
+    });
     const keys = new Set<string>();
     for (let [name] = this.#store.keys(range); name !== undefined && keys.size < limit; ) {
       const [keyEnd, homeEnd] = [name.lastIndexOf('"') + 1, name.lastIndexOf('/')];

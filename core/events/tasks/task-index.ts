@@ -7,15 +7,17 @@
  *     Q<task id>                          the ref of an open request
  *     H, D                                the same by tenant: a lane index
  *     O<partition>/<time><order><ref>     `outcome`: tasks that have ended
+ *
+ * If a task names a limiter, `:<limiter>` follows the partition in J and the key in Y.
  */
 
-import type { OrderedStore } from '../store/ordered-store.ts';
-import { DEFAULT_PRIORITY, type Lane, STAMPS_PER_MS, tenantOf } from '../tenants/lane.ts';
+import { namesFrom, type OrderedStore } from '../store/ordered-store.ts';
+import { DEFAULT_PRIORITY, type Lane, limiterTag, STAMPS_PER_MS, tenantOf } from '../tenants/lane.ts';
 import { LaneIndex } from '../tenants/lane-index.ts';
 import { ORDER_DIGITS, orderText } from './lineage.ts';
 import { isOpen, namesIn, type StoredTask } from './task-record.ts';
 
-export interface ReadyEntry extends Pick<StoredTask, 'ref' | 'key' | 'home'> {
+export interface ReadyEntry extends Pick<StoredTask, 'ref' | 'key' | 'home' | 'limiter'> {
   /** Its position. Those of different partitions can be compared. */
   readonly at: string;
 }
@@ -36,17 +38,23 @@ const REF_AT = 2 * ORDER_DIGITS;
 /** A rank is a priority, and the orders of a lineage and of its task. */
 const RANK_DIGITS = 1 + REF_AT;
 
-export function readyEntryOf({ lineage, order, ref, key, home }: StoredTask): ReadyEntry {
-  return { at: `${lineage.priority ?? DEFAULT_PRIORITY}${lineage.taskorder ?? order}${order}${ref}`, ref, key, home };
+export function readyEntryOf({ lineage, order, ref, key, home, limiter }: StoredTask): ReadyEntry {
+  return {
+    at: `${lineage.priority ?? DEFAULT_PRIORITY}${lineage.taskorder ?? order}${order}${ref}`,
+    ref,
+    key,
+    home,
+    limiter,
+  };
 }
 
-export function laneOf({ key, at }: ReadyEntry): Lane {
-  return { tenant: tenantOf(key), priority: Number(at[0]) };
+export function laneOf({ key, at, limiter }: ReadyEntry): Lane {
+  return { tenant: tenantOf(key), priority: Number(at[0]), limiter };
 }
 
-function readyEntryAt({ at, home }: Pick<ReadyEntry, 'at' | 'home'>): ReadyEntry {
+function readyEntryAt({ at, home }: Pick<ReadyEntry, 'at' | 'home'>, limiter: string | undefined): ReadyEntry {
   const ref = at.slice(RANK_DIGITS);
-  return { at, ref, key: namesIn(ref).key, home };
+  return { at, ref, key: namesIn(ref).key, home, limiter };
 }
 
 /** Null if the task waits for no time. */
@@ -69,15 +77,25 @@ export class TaskIndex {
     this.lanes = new LaneIndex(store, { entries: 'H', counts: 'D' });
   }
 
+  /** The limiters that a partition's ready tasks name. */
+  limitersIn(home: number): string[] {
+    const limiters: string[] = [];
+    for (;;) {
+      const [name] = namesFrom(this.#store, `J${home}:`, limiters.length === 0 ? '' : `${limiters.at(-1)}0`);
+      if (name === undefined) return limiters;
+      limiters.push(name.slice(0, name.indexOf('/')));
+    }
+  }
+
   /** A partition's first ready task from a position on. */
-  firstReady(home: number, from: string): ReadyEntry | null {
-    const [at] = this.#positions(`J${home}`, from, 1);
-    return at === undefined ? null : readyEntryAt({ at, home });
+  firstReady(home: number, from: string, limiter: string | undefined): ReadyEntry | null {
+    const [at] = this.#positions(`J${home}${limiterTag(limiter)}`, from, 1);
+    return at === undefined ? null : readyEntryAt({ at, home }, limiter);
   }
 
   firstInLane(lane: Lane, from: string, matches: (task: ReadyEntry) => boolean): ReadyEntry | null {
-    const entry = this.lanes.first(lane, from, (one) => matches(readyEntryAt(one)));
-    return entry && readyEntryAt(entry);
+    const entry = this.lanes.first(lane, from, (one) => matches(readyEntryAt(one, lane.limiter)));
+    return entry && readyEntryAt(entry, lane.limiter);
   }
 
   /** When the lane's first matching task was created, in wall time. Infinity if it has none. */
@@ -87,14 +105,18 @@ export class TaskIndex {
   }
 
   /** A key's first ready task that is not busy, in a partition of this process. */
-  firstReadyOf(key: string, isBusy: (ref: string) => boolean, isOwn: (home: number) => boolean): ReadyEntry | null {
-    const stem = `Y${JSON.stringify(key)}`;
+  firstReadyOf(
+    { key, limiter }: Pick<ReadyEntry, 'key' | 'limiter'>,
+    isBusy: (ref: string) => boolean,
+    isOwn: (home: number) => boolean,
+  ): ReadyEntry | null {
+    const stem = `Y${JSON.stringify(key)}${limiterTag(limiter)}`;
     for (let [from, limit] = ['', 4]; ; limit = 128) {
       const positions = this.#positions(stem, from, limit);
       for (const at of positions) {
         const ref = at.slice(RANK_DIGITS);
         const home = isBusy(ref) ? null : Number(this.#store.get(`${stem}/${at}`));
-        if (home !== null && isOwn(home)) return { at, ref, key, home };
+        if (home !== null && isOwn(home)) return { at, ref, key, home, limiter };
       }
       if (positions.length < limit) return null;
       from = `${positions.at(-1)}\0`;
@@ -145,12 +167,13 @@ export class TaskIndex {
     if (task.request !== undefined) return;
     const ready = readyEntryOf(task);
     const { at, home } = ready;
-    if (this.#store.get(`J${home}/${at}`) === value) return;
+    const tag = limiterTag(task.limiter);
+    if (this.#store.get(`J${home}${tag}/${at}`) === value) return;
     const lane = laneOf(ready);
     this.lanes[value === null ? 'remove' : 'add']({ ...lane, at, home });
     this.lanes.count(lane, home, value === null ? -1 : 1);
-    this.#store.set(`J${task.home}/${at}`, value);
-    this.#store.set(`Y${JSON.stringify(task.key)}/${at}`, value);
+    this.#store.set(`J${home}${tag}/${at}`, value);
+    this.#store.set(`Y${JSON.stringify(task.key)}${tag}/${at}`, value);
   }
 
   #setTimed(task: StoredTask, value: '' | null): void {

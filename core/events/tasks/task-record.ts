@@ -28,6 +28,7 @@ export interface NewTask {
   readonly data: string;
   readonly timeoutMs?: number | undefined;
   readonly retry?: Partial<RetryPolicy & { readonly unavailableMs: number }> | undefined;
+  readonly limiter?: string | undefined;
   readonly lineage: Lineage;
   /** Orders the tasks of one lineage. */
   readonly order: string;

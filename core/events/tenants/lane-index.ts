@@ -1,12 +1,12 @@
 /**
  * Sorts waiting work by lane in an ordered store, and counts it. Events and tasks have one each.
  *
- *     <entries><priority><JSON tenant>/<at>/<partition>
- *     <counts><priority><JSON tenant>/<partition>          a number
+ *     <entries><priority><JSON tenant>[:<limiter>]/<at>/<partition>
+ *     <counts><priority><JSON tenant>[:<limiter>]/<partition>          a number
  */
 
 import { namesFrom, type OrderedStore } from '../store/ordered-store.ts';
-import type { Lane } from './lane.ts';
+import { type Lane, limiterTag } from './lane.ts';
 
 export interface LaneEntry extends Lane {
   /** Its position in its lane. */
@@ -71,7 +71,9 @@ export class LaneIndex {
       const slash = name.lastIndexOf('/');
       if (!isOwn(Number(name.slice(slash + 1)))) continue;
       const count = Number(this.#store.get(prefix + name));
-      yield { tenant: JSON.parse(name.slice(1, slash)), priority: Number(name[0]), count };
+      const end = name.lastIndexOf('"') + 1;
+      const limiter = name.slice(end + 1, slash) || undefined;
+      yield { tenant: JSON.parse(name.slice(1, end)), priority: Number(name[0]), limiter, count };
     }
   }
 
@@ -85,6 +87,6 @@ export function positionAfter({ at, home }: Pick<LaneEntry, 'at' | 'home'>): str
   return `${at}/${home}\0`;
 }
 
-function stemOf({ priority, tenant }: Lane): string {
-  return `${priority}${JSON.stringify(tenant)}/`;
+function stemOf({ priority, tenant, limiter }: Lane): string {
+  return `${priority}${JSON.stringify(tenant)}${limiterTag(limiter)}/`;
 }

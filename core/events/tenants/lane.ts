@@ -1,4 +1,4 @@
-/** A key's tenant, and an event's priority. A lane is the waiting work of one tenant with one priority. */
+/** A key's tenant, and an event's priority. A lane is the waiting work of one tenant with one priority and one limiter. */
 
 export const PRIORITIES = [1, 2, 3, 4, 5] as const;
 export const DEFAULT_PRIORITY = 3;
@@ -6,6 +6,13 @@ export const DEFAULT_PRIORITY = 3;
 export interface Lane {
   readonly tenant: string;
   readonly priority: number;
+  /** The limiter that its tasks name. Absent for the handler's. */
+  readonly limiter?: string | undefined;
+}
+
+/** For names in the store. The tasks of each limiter have ranges of their own, so those that wait for it hide no others. */
+export function limiterTag(limiter: string | undefined): string {
+  return limiter === undefined ? '' : `:${limiter}`;
 }
 
 /** Where waiting work stands among that of its tenant. */

@@ -22,12 +22,12 @@ import {
   type HANDLER_SETTINGS,
   type HANDLING_SETTINGS,
   inPlace,
+  LIMIT_SETTINGS,
   NO_STEP,
   PIPELINE_SETTINGS,
   type PluginConfig,
   plainName,
   STEP_SETTINGS,
-  LIMIT_SETTINGS,
   TIMELINE_SETTINGS,
   TOPIC_SETTINGS,
 } from '../../events/pipeline/config/pipeline-config.ts';

@@ -6,7 +6,12 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { EntriesOptions, Entry } from '../../../core/events/entries/entries.ts';
-import { checkKeys, type EraseOptions, type EraseResult, type KeysToErase } from '../../../core/events/erase/erase-plan.ts';
+import {
+  checkKeys,
+  type EraseOptions,
+  type EraseResult,
+  type KeysToErase,
+} from '../../../core/events/erase/erase-plan.ts';
 import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../core/events/results/state-change.ts';

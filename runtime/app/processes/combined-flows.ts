@@ -56,7 +56,17 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
  * has the cause.
  */
 export function stallLines(
-  { name, stall, lateTimers, generatorProblem, problemKeys = 0, tenants = [], readAheadProblem, tasks, limiters = [] }: PipelineStatus,
+  {
+    name,
+    stall,
+    lateTimers,
+    generatorProblem,
+    problemKeys = 0,
+    tenants = [],
+    readAheadProblem,
+    tasks,
+    limiters = [],
+  }: PipelineStatus,
   where = '',
 ): readonly string[] {
   const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];

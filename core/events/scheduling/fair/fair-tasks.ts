@@ -26,7 +26,7 @@ export class FairTasks {
 
   constructor(limits: Limits, lanes: TaskLanes) {
     this.#lanes = lanes;
-    this.#rotation = new Rotation(limits, () => new TaskLine());
+    this.#rotation = new Rotation(limits, (limiter) => new TaskLine(limiter));
   }
 
   get isEmpty(): boolean {
@@ -64,7 +64,15 @@ export class FairTasks {
       this.byTenant.add(lane.tenant, lane.count);
       this.#rotation.open(lane).work.follow(0);
     }
-    for (const key of busyKeys) for (const { work } of this.#rotation.lanesOf(tenantOf(key))) work.open(key);
+    for (const key of busyKeys) this.open(key);
+  }
+
+  open(key: string): void {
+    for (const { work } of this.lanesOf(tenantOf(key))) work.open(key);
+  }
+
+  lanesOf(tenant: string): readonly OpenLane<TaskLine>[] {
+    return this.#rotation.lanesOf(tenant);
   }
 
   /** The line of a task that may have become ready. */
@@ -82,7 +90,8 @@ export class FairTasks {
     const rotation = this.#rotation;
     rotation.wake(elapsedMs);
     if (!search.hasSlot) return this.#firstOfBusyKeys(search, elapsedMs);
-    for (let lane = rotation.first(elapsedMs); lane !== null; lane = rotation.first(elapsedMs)) {
+    const full: (string | undefined)[] = [];
+    for (let lane = rotation.first(elapsedMs); lane !== null; lane = rotation.first(elapsedMs, full)) {
       let untilMs = Infinity;
       const mayStart = (key: string): boolean => {
         const startMs = startMsOf(key);
@@ -90,8 +99,9 @@ export class FairTasks {
         return startMs <= elapsedMs;
       };
       const next = this.#firstIn(lane, { ...search, mayStart });
-      if (next !== null) return next;
-      if (lane.work.hasOpenKeys) rotation.hold(lane, untilMs);
+      if (next === 'later' || (next !== null && search.hasRoom(lane.limiter))) return next;
+      if (next !== null) full.push(lane.limiter);
+      else if (lane.work.hasOpenKeys) rotation.hold(lane, untilMs);
       else rotation.close(lane);
     }
     return null;
@@ -117,7 +127,7 @@ export class FairTasks {
       );
       for (const lane of lanes.sort((a, b) => a.place - b.place)) {
         const next = rotation.admit(lane, elapsedMs) ? this.#firstIn(lane, search) : null;
-        if (next !== null) return next;
+        if (next === 'later' || (next !== null && search.hasRoom(lane.limiter))) return next;
       }
     }
     return null;
@@ -130,7 +140,7 @@ export class FairTasks {
       ...search,
       firstIn: (_, from) => read((index) => index.firstInLane(lane, from, ({ home }) => isOwn(home))),
       firstOf: (key) => {
-        const next = search.firstOf(key);
+        const next = search.firstOf(key, lane.limiter);
         if (next === null || laneOf(next).priority <= lane.priority) return next;
         this.lineFor(next).open(key);
         return null;

@@ -26,13 +26,14 @@ export class Rotation<Work> {
   readonly running = new TenantCounts();
   readonly #concurrent: number;
   readonly #rates: AttemptLimiter;
-  readonly #newWork: () => Work;
+  readonly #newWork: (limiter: Lane['limiter']) => Work;
   readonly #byTenant = new Map<string, OpenLane<Work>[]>();
-  readonly #listed = PRIORITIES.map(() => new DueQueue<OpenLane<Work>>());
+  /** By limiter, and then by priority. */
+  readonly #listed = new Map<Lane['limiter'], readonly DueQueue<OpenLane<Work>>[]>();
   readonly #throttled = new DueQueue<OpenLane<Work>>();
   #lastPlace = 0;
 
-  constructor({ concurrent, rate }: Limits, newWork: () => Work) {
+  constructor({ concurrent, rate }: Limits, newWork: (limiter: Lane['limiter']) => Work) {
     this.#concurrent = concurrent ?? Infinity;
     this.#rates = new AttemptLimiter({ ...NO_LIMITS, perKey: { concurrent: null, rate } });
     this.#newWork = newWork;
@@ -44,7 +45,9 @@ export class Rotation<Work> {
 
   /** How many lanes are not known to be at a limit. */
   get listed(): number {
-    return this.#listed.reduce((sum, { size }) => sum + size, 0);
+    let count = 0;
+    for (const lists of this.#listed.values()) for (const { size } of lists) count += size;
+    return count;
   }
 
   /** The elapsed time at which `wake` has something to do. */
@@ -61,13 +64,18 @@ export class Rotation<Work> {
   }
 
   /** The lane may have work. A new one comes last in the round. */
-  open({ tenant, priority }: Lane): OpenLane<Work> {
+  open({ tenant, priority, limiter }: Lane): OpenLane<Work> {
     const lanes = this.lanesOf(tenant);
-    let lane = lanes.find((one) => one.priority === priority);
+    let lane = lanes.find((one) => one.priority === priority && one.limiter === limiter);
     if (lane === undefined) {
-      const [work, place] = [this.#newWork(), ++this.#lastPlace];
-      lane = { tenant, priority, work, place, list: null, dueMs: 0, order: 0, heapPosition: -1 };
+      const [work, place] = [this.#newWork(limiter), ++this.#lastPlace];
+      lane = { tenant, priority, limiter, work, place, list: null, dueMs: 0, order: 0, heapPosition: -1 };
       this.#byTenant.set(tenant, lanes.concat(lane));
+      if (!this.#listed.has(limiter))
+        this.#listed.set(
+          limiter,
+          PRIORITIES.map(() => new DueQueue()),
+        );
     }
     if (lane.list === null) this.move(lane, lane.place);
     return lane;
@@ -95,7 +103,7 @@ export class Rotation<Work> {
   move(lane: OpenLane<Work>, place = ++this.#lastPlace): void {
     lane.list?.remove(lane);
     lane.place = place;
-    lane.list = this.#listed[lane.priority - 1] ?? null;
+    lane.list = this.#listed.get(lane.limiter)?.[lane.priority - 1] ?? null;
     lane.list?.add(place, lane);
   }
 
@@ -104,9 +112,19 @@ export class Rotation<Work> {
       this.release(lane.tenant);
   }
 
-  /** The lane that is next. It may turn out to be empty. */
-  first(elapsedMs: number): OpenLane<Work> | null {
-    for (const list of this.#listed) {
+  /** The lane that is next. It may turn out to be empty. @param full  limiters without room, whose lanes keep their places */
+  first(elapsedMs: number, full: readonly Lane['limiter'][] = []): OpenLane<Work> | null {
+    let best: OpenLane<Work> | null = null;
+    for (const [limiter, lists] of this.#listed) {
+      const lane = full.includes(limiter) ? null : this.#firstIn(lists, elapsedMs);
+      if (best === null || (lane !== null && (lane.priority - best.priority || lane.place - best.place) < 0))
+        best = lane;
+    }
+    return best;
+  }
+
+  #firstIn(lists: readonly DueQueue<OpenLane<Work>>[], elapsedMs: number): OpenLane<Work> | null {
+    for (const list of lists) {
       for (let lane = list.first; lane !== undefined; lane = list.first) if (this.admit(lane, elapsedMs)) return lane;
     }
     return null;

@@ -23,6 +23,7 @@ export interface TenantStatus {
     | 'perTenant.concurrent'
     | 'perTenant.perSecond'
     | 'limits'
+    | 'limiter'
     | 'concurrency'
     | 'stateMiB'
     | 'paused'
@@ -35,6 +36,7 @@ export interface TenantStatus {
 export const REASONS: Readonly<Record<TenantStatus['heldBy'], string>> = {
   'perTenant.concurrent': 'it has reached limits.perTenant.concurrent',
   'perTenant.perSecond': 'it has reached limits.perTenant.perSecond',
+  limiter: 'its calls wait for a limiter',
   limits: 'the handler has reached its limits',
   concurrency: 'all slots are taken (handler.concurrency), and it waits for its turn',
   stateMiB: 'events that wait for their retries, or are parked, have used up stateMiB',

@@ -1,8 +1,8 @@
 /** `threadkeeper events erase`: shows what is stored under keys, and erases it after confirmation. */
 
 import type { SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
-import { ERASE_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
 import type { EraseResult } from '../../../../core/events/erase/erase-plan.ts';
+import { ERASE_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
 import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -48,7 +48,8 @@ export async function eraseKeys(given: readonly string[], flags: EraseFlags): Pr
 
 async function listsOf(given: readonly string[], file: string | null, flags: EraseFlags): Promise<SelectedKeys[]> {
   const all = new Set([...given, ...(file === null ? [] : await readKeys(file, flags.column))]);
-  if (all.size === 0) throw new UsageError('there are no keys: give them as arguments, with --file, or on stdin, or use --prefix');
+  if (all.size === 0)
+    throw new UsageError('there are no keys: give them as arguments, with --file, or on stdin, or use --prefix');
   if (file !== null && !flags.json) console.log(`keys: ${all.size}`);
   return Array.from(batchesOf(all), (keys) => ({ keys }));
 }

@@ -14,9 +14,9 @@
  * A group that is refused is halved until the commit at fault is alone. Later results of its keys are then stale (E83).
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
 import { keyBytes } from '../../../../core/events/state/key-store.ts';

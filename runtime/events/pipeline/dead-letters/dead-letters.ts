@@ -6,9 +6,9 @@
  * `write` is for all others.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { isAsItCame } from '../../../../core/events/envelope/passed-record.ts';
 import { type RecordJson, recordJsonOf } from '../../../../core/events/envelope/record-json.ts';

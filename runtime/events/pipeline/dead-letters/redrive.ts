@@ -10,9 +10,9 @@
  * redrive of a pipeline at a time.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import { checkFilter, matches, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.ts';

@@ -3,9 +3,9 @@
  * keys have stored. It repeats this until it finds nothing, because a round is bounded, and a commit that was on its way may add more.
  */
 
-import { ROUND_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
-import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
+import { ROUND_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
 import type { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import type { DroppedEvent } from '../../../../core/events/scheduling/scheduler.ts';
 import { deliveryIn, type StoreRecord, type WaitingEvent } from '../../../../core/events/state/record-format.ts';

@@ -10,11 +10,11 @@
  * So a slow handler, or an unavailable ensemble, stops the pulling; the propagator fills up, and the generator waits.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';

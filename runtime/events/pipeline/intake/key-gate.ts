@@ -5,8 +5,8 @@
  *     open ──close──▶ a pull that has such a key waits ──open(ends)──▶ drops the key's events below the ends
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 
 interface Backlog {
   readonly keys: KeyMatcher;

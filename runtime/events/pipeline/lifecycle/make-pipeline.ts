@@ -5,7 +5,6 @@
  * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
  */
 
-import type { Limiters } from '../limiters/limiters.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
@@ -32,6 +31,7 @@ import type { StepName } from '../handler/outcome.ts';
 import { HandlerWatches } from '../handler/watches.ts';
 import type { CrashGuardPlace } from '../intake/crash-guard.ts';
 import { Intake } from '../intake/intake.ts';
+import type { Limiters } from '../limiters/limiters.ts';
 import { makeOperatorRunner } from '../operators/operator-runner.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { type Requests, replyTopicFor } from '../requests/requests.ts';

@@ -3,7 +3,6 @@
  * services and their lock. Your program's events enter here, for as long as a stop admits them.
  */
 
-import { Limiters } from '../limiters/limiters.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
@@ -16,6 +15,7 @@ import type { Znodes } from '../../shared/znodes.ts';
 import type { CheckedConfig, WrapHandler } from '../config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../config/pipeline-config.ts';
 import type { GeneratorLease, SharingNames } from '../config/sharing.ts';
+import { Limiters } from '../limiters/limiters.ts';
 import type { DiscardsByPipeline } from '../operators/discards.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { Requests, type RunningEvents } from '../requests/requests.ts';
@@ -95,7 +95,7 @@ export class RunningPipelines {
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
     const topics = new Topics({ run, clock: seams.clock });
-    const limiters = new Limiters(seams);
+    const limiters = new Limiters(seams, this.closing.signal);
     limiters.configure(config.limiters);
     this.services = {
       directory,

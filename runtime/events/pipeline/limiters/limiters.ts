@@ -2,7 +2,11 @@
 
 import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import type { Limits } from '../../../../core/events/scheduling/handling-limits.ts';
-import { type LimiterHold, type LimiterMember, SharedLimiter } from '../../../../core/events/scheduling/shared-limiter.ts';
+import {
+  type LimiterHold,
+  type LimiterMember,
+  SharedLimiter,
+} from '../../../../core/events/scheduling/shared-limiter.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { CommitPart } from '../commit/commit.ts';
 import type { LimiterStatus } from '../status/pipeline-status.ts';
@@ -23,9 +27,11 @@ interface LimiterUser {
 
 export class Limiters {
   readonly #seams: Seams;
+  readonly #closing: AbortSignal;
   readonly #byName = new Map<string, NamedLimiter>();
 
-  constructor(seams: Seams) {
+  constructor(seams: Seams, closing: AbortSignal) {
+    this.#closing = closing;
     this.#seams = seams;
   }
 
@@ -58,7 +64,7 @@ export class Limiters {
   }
 
   #named(name: string): NamedLimiter {
-    const limiter = this.#byName.get(name) ?? new NamedLimiter(name, this.#seams);
+    const limiter = this.#byName.get(name) ?? new NamedLimiter(name, this.#seams, this.#closing);
     this.#byName.set(name, limiter);
     return limiter;
   }
@@ -68,12 +74,14 @@ class NamedLimiter {
   readonly shared = new SharedLimiter(() => this.#serveSoon());
   readonly #name: string;
   readonly #seams: Seams;
+  readonly #closing: AbortSignal;
   readonly #members = new Map<LimiterUser, LimiterMember>();
   readonly #logged = { pauses: 0, pauseMs: -Infinity, isMissing: false };
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
   #isServing = false;
 
-  constructor(name: string, seams: Seams) {
+  constructor(name: string, seams: Seams, closing: AbortSignal) {
+    this.#closing = closing;
     this.#name = name;
     this.#seams = seams;
   }
@@ -121,7 +129,8 @@ class NamedLimiter {
     queueMicrotask(() => {
       const nowMs = this.#seams.clock.elapsedMs();
       try {
-        this.#setAlarm(this.shared.serve(nowMs), nowMs);
+        // The places of a pipeline that closes would go to one that closes next.
+        this.#setAlarm(this.#closing.aborted ? Infinity : this.shared.serve(nowMs), nowMs);
         this.#log(nowMs);
       } finally {
         this.#isServing = false;

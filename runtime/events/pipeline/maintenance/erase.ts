@@ -9,7 +9,6 @@
  * A store is purged before its topic loses the tombstones, because an older store could no longer catch up with them.
  */
 
-import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { KeySelection, type SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
 import {
   checkKeys,
@@ -23,6 +22,7 @@ import {
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
 import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -199,7 +199,10 @@ export class Erasure {
     const { topics, closing } = this.#options.services;
     for (const name of this.#external().filter((topic) => this.#isCompacted(topic))) {
       const { propagator } = topics.named(name);
-      const tombstones = [...(await this.#keysIn(propagator))].map((partitionkey) => ({ type: ERASED_EVENT, partitionkey }));
+      const tombstones = [...(await this.#keysIn(propagator))].map((partitionkey) => ({
+        type: ERASED_EVENT,
+        partitionkey,
+      }));
       for (let at = 0; at < tombstones.length; at += propagator.batchMax)
         await propagator.publish(topics.completeAll(tombstones.slice(at, at + propagator.batchMax), '/api'), closing);
     }
@@ -220,7 +223,8 @@ export class Erasure {
     if (prefix === null) return;
     const range = pageRange({ prefix, limit: ERASE_KEYS_MAX });
     for (const { mirror } of this.#sinks.map(({ intake }) => intake.store))
-      for (const key of mirror.attempt(() => mirror.read((records) => records.keyNames(range))) ?? []) this.#found.add(key);
+      for (const key of mirror.attempt(() => mirror.read((records) => records.keyNames(range))) ?? [])
+        this.#found.add(key);
   }
 
   /** Their records stay, and a redrive would bring the keys back. */
@@ -247,7 +251,11 @@ export class Erasure {
       const found = this.#topics.get(topic);
       if (found === undefined || !names.includes(topic)) continue;
       const content = found.type === 'state' ? { ...found, entries: await this.#operatorEntries(topic, left) } : found;
-      const request = { rule: { keys, ...(prefix !== undefined && { prefix }), content }, ends, isDryRun: mode === 'count' };
+      const request = {
+        rule: { keys, ...(prefix !== undefined && { prefix }), content },
+        ends,
+        isDryRun: mode === 'count',
+      };
       const erased = await this.#wait(local.erase(topic, request));
       topics.push({ topic, records: erased.records });
       left.push(...erased.left);

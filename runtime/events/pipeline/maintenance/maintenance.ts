@@ -143,8 +143,7 @@ export class Maintenance {
   }
 
   #erasePlace(local: LocalTopics) {
-    const discardLetters = (pipeline: string, keys: KeyMatcher) =>
-      this.#redrive({ pipeline, discards: true }, keys);
+    const discardLetters = (pipeline: string, keys: KeyMatcher) => this.#redrive({ pipeline, discards: true }, keys);
     const { config, checked, byName: running, services } = this.#running;
     return { local, config, checked: checked.pipelines, running, services, discardLetters };
   }

@@ -8,7 +8,6 @@
  * Bound: one batch at a time. With `order: 'key'` the handler is a pipeline of its own instead.
  */
 
-import type { Limiters } from '../limiters/limiters.ts';
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
@@ -20,6 +19,7 @@ import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { Executor } from '../executor/executor.ts';
 import type { HandlerRunner, RunnerLoad } from '../handler/handler-runner.ts';
 import { joined, type StepName } from '../handler/outcome.ts';
+import type { Limiters } from '../limiters/limiters.ts';
 
 interface HandlerStageOptions {
   readonly pipeline: string;
@@ -67,7 +67,8 @@ export class HandlerStage {
       if (!this.#executor.isAborting) this.#executor.start(momentOf(seams.clock));
       onChange();
     };
-    const shared = handler.limiter === undefined ? null : options.limiters.memberOf(handler.limiter, { pipeline, start, signal });
+    const shared =
+      handler.limiter === undefined ? null : options.limiters.memberOf(handler.limiter, { pipeline, start, signal });
     this.#scheduler = new Scheduler({ limits: runner.limits, shared, hasTimes: false });
     this.#executor = new Executor({
       pipeline,
@@ -104,7 +105,9 @@ export class HandlerStage {
     const { slots, meanMs } = runner.load;
     const { rate, perKey } = runner.limits;
     const allowed =
-      rate === null && perKey.rate === null && handler.limiter === undefined ? handler.batchMax : Math.min(handler.batchMax, this.#ratedMax);
+      rate === null && perKey.rate === null && handler.limiter === undefined
+        ? handler.batchMax
+        : Math.min(handler.batchMax, this.#ratedMax);
     if (runner.unit === 'batch') return allowed;
     return Math.min(allowed, slots * Math.max(1, Math.floor(BATCH_MS / (meanMs ?? Infinity))));
   }

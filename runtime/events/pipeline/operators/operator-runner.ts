@@ -12,10 +12,9 @@
  * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
-import type { Limiters } from '../limiters/limiters.ts';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
@@ -37,6 +36,7 @@ import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../handler/causes.ts';
 import type { EntryKeyFinders, HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
+import type { Limiters } from '../limiters/limiters.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { changesOf, OperatorStates } from '../state/operator-states.ts';
 import type { StateTopic } from '../state/state-topic.ts';
@@ -464,7 +464,11 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   });
 }
 
-async function makeStage({ checked, context }: OperatorParts, { seams, limiters }: OperatorServices, signal: AbortSignal) {
+async function makeStage(
+  { checked, context }: OperatorParts,
+  { seams, limiters }: OperatorServices,
+  signal: AbortSignal,
+) {
   const { config, handler } = checked;
   if (handler === null) return null;
   const { plugin, name, config: settings } = handler;

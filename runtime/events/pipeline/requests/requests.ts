@@ -8,9 +8,9 @@
  * process has handled is answered here, and never published. duplicates/duplicates.ts finds the others.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { createHash } from 'node:crypto';
 import { type CloudEvent, type EventInit, isRecord, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import {
   asRequest,

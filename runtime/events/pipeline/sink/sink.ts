@@ -9,20 +9,19 @@
  * executor.ts shows what happens to an event. The intake, with its scheduler and its store, outlives the sink in a reload.
  */
 
-import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
-import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
-import type { Limiters } from '../limiters/limiters.ts';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
 import { describeTenant, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
 import type { ParkedKey, ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
 import { type LateTimers, lateTimersOf, type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import { tenantOf } from '../../../../core/events/tenants/lane.ts';
@@ -45,6 +44,7 @@ import { Executor, type ReleaseMode } from '../executor/executor.ts';
 import type { EntryKeyFinders, HandlerRunner } from '../handler/handler-runner.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { Intake, IntakeReader } from '../intake/intake.ts';
+import type { Limiters } from '../limiters/limiters.ts';
 import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
 import type { RequestPeers } from '../task-requests/request-peers.ts';
 import { StoredReplies } from '../task-requests/stored-replies.ts';
@@ -143,7 +143,8 @@ export class Sink implements IntakeReader {
     if (runner.main !== undefined) this.#entries.serve(runner.main, options.view);
     const common = { ...options, commits: { add: (commit: Commit) => this.#committer.add(commit) }, signal, onChange };
     const { tasks: sent, main } = runner;
-    this.tasks = sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main }) : null;
+    this.tasks =
+      sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main, limiterOf: this.#limiterOf }) : null;
     this.replies = new StoredReplies({ ...common, isPaused: () => this.isPaused });
     this.requests = this.tasks && new TaskRequests({ ...common, tasks: this.tasks, replies: this.replies });
     const address = (commit: Commit): void => this.requests?.address(commit);
@@ -377,7 +378,15 @@ export class Sink implements IntakeReader {
     const onErased = (deliveries: readonly Delivery[]): void => this.#onErased(deliveries);
     // With tasks, the limiter counts those. After operators, the handler's stage has it.
     const shared = this.tasks === null && by === 'key' ? this.#limiterOf() : null;
-    this.intake.attach(this, { ...flow, onErased, by, limits, shared, hasTimers: hasState, hasTasks: this.tasks !== null });
+    this.intake.attach(this, {
+      ...flow,
+      onErased,
+      by,
+      limits,
+      shared,
+      hasTimers: hasState,
+      hasTasks: this.tasks !== null,
+    });
     if (runner.tick !== undefined) void this.#keepTicking();
     this.onChange();
   }

@@ -5,8 +5,8 @@
  * local store. The store belongs to the intake, so it outlives a reload.
  */
 
-import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import { tombstonesIn } from '../../../../core/events/erase/erased-records.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import { isFiring } from '../../../../core/events/state/key-record.ts';

@@ -131,7 +131,7 @@ export class TaskAttempts {
     };
     this.#byCall.set(attempt.callId, attempt);
     this.#byRef.set(task.ref, attempt);
-    queue.onStarted(task.key, elapsedMs);
+    queue.onStarted(task, elapsedMs);
     if (started === undefined) return void this.#unsent.add(attempt);
     const record = (): void => this.#recordStart(attempt, { ...verdict.progress, started });
     if (solo === undefined) record();
@@ -214,7 +214,8 @@ export class TaskAttempts {
     this.#byCall.delete(attempt.callId);
     this.#byRef.delete(task.ref);
     this.#unsent.delete(attempt);
-    queue.onEnded(task.key);
+    queue.onEnded(task);
+    if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
     if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
     else if (abortedBy !== null) onFree(task);
     else this.conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));

@@ -8,6 +8,7 @@ import type { Tasks } from './tasks.ts';
 export const UNDECLARED = 'the handler no longer declares tasks';
 const HELD_BY = {
   slots: 'all slots are taken (handler.concurrency), or they wait for a retry',
+  limiter: 'their limiter has no room',
   limits: 'the handler has reached its limits',
   tenant: 'their tenants or keys have reached limits.perTenant or limits.perKey',
   key: 'their keys have reached limits.perKey, or 100 calls',

@@ -8,10 +8,11 @@
  * Starts and aborts follow from committed records alone, so they are the same after a restart, and nothing here outlives a reload.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
+import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
 import { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import { afterAbort, isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
 import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
@@ -52,6 +53,7 @@ interface TasksOptions {
   readonly timeoutMs: number;
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
+  readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
   readonly hasStreamReader: (key: string) => boolean;
   readonly commits: Pick<Commits, 'add'>;
@@ -92,9 +94,12 @@ export class Tasks {
       ...sent.options,
       read: (use) => this.#read(use),
       isOwn: this.#isOwn,
-      firstIn: (home, from) => this.#read((index) => index.firstReady(home, from)),
-      firstOf: (key) =>
-        this.#erasing?.has(key) ? null : this.#read((index) => index.firstReadyOf(key, isBusy, this.#isOwn)),
+      limiterOf: options.limiterOf,
+      firstIn: (home, from, limiter) => this.#read((index) => index.firstReady(home, from, limiter)),
+      firstOf: (key, limiter) =>
+        this.#erasing?.has(key)
+          ? null
+          : this.#read((index) => index.firstReadyOf({ key, limiter }, isBusy, this.#isOwn)),
     });
     const cursorsOf = (kind: TimedKind) =>
       new DueCursors((home, range) => this.#read((index) => index.timed(kind, home, range)));

@@ -2,7 +2,6 @@
 
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { REASONS, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
-import { PRIORITIES } from '../../../../core/events/tenants/lane.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import type { Intake } from '../intake/intake.ts';
 import type { Tasks } from '../tasks/tasks.ts';
@@ -37,16 +36,17 @@ export function waitingTenants(sink: SinkView, now: Moment, only?: string): Tena
 }
 
 function limitOfEvents({ intake, runner }: SinkView, tenant: string, now: Moment): TenantStatus['heldBy'] {
-  const { fair } = intake.scheduler;
+  const { fair, shared } = intake.scheduler;
   const { running, slots } = runner.load;
   if (!fair?.hasReady(tenant)) return 'keys';
-  return fair.limitOf(tenant, now.elapsedMs) ?? (running >= slots ? 'concurrency' : 'limits');
+  const limit = shared?.isWaiting() ? 'limiter' : 'limits';
+  return fair.limitOf(tenant, now.elapsedMs) ?? (running >= slots ? 'concurrency' : limit);
 }
 
 function limitOfTasks({ tasks }: SinkView, tenant: string, now: Moment): TenantStatus['heldBy'] {
   const { fair, heldBy } = tasks?.queue ?? {};
   if (heldBy === 'key' || heldBy === 'tenant') return fair?.limitOf(tenant, now.elapsedMs) ?? 'keys';
-  return fair?.limitOf(tenant, now.elapsedMs) ?? (heldBy === 'slots' ? 'concurrency' : 'limits');
+  return fair?.limitOf(tenant, now.elapsedMs) ?? (heldBy === 'slots' ? 'concurrency' : (heldBy ?? 'limits'));
 }
 
 /** Infinity if none of its tasks waits. */
@@ -55,6 +55,6 @@ function oldestTaskMs({ intake, tasks }: SinkView, tenant: string): number {
   const isWaiting = ({ ref, home }: { readonly ref: string; readonly home: number }): boolean =>
     intake.partitionOf(home) !== null && !tasks.attempts.isBusy(ref);
   return intake.store.mirror.read(({ tasks: index }) =>
-    Math.min(...PRIORITIES.map((priority) => index.sinceMsIn({ tenant, priority }, isWaiting))),
+    Math.min(...(tasks.queue.fair?.lanesOf(tenant) ?? []).map((lane) => index.sinceMsIn(lane, isWaiting))),
   );
 }

@@ -1,10 +1,10 @@
 /** Erasing a key in a test topology, in memory and on the log. */
 
-import { ROUND_KEYS_MAX } from '../../../../../core/events/erase/erased-records.ts';
-import { PathRig } from '../../../../support/path-rig.ts';
 import { defineOperator } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from 'threadkeeper/testing';
+import { ROUND_KEYS_MAX } from '../../../../../core/events/erase/erased-records.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
+import { PathRig } from '../../../../support/path-rig.ts';
 import customer from '../../../../support/plugins/customer-handler.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -91,7 +91,10 @@ for (const propagator of ['memory', 'log']) {
 t('a prefix may have more keys than one round, and what could erase too much is refused', async () => {
   const topology = await testTopology({ pipelines: [{ name: 'carts', topic: 'items', handler: { use: customer } }] });
   const count = ROUND_KEYS_MAX + 10;
-  await topology.publish('items', Array.from({ length: count }, (_, n) => of(`acme/${n}`, 'add')));
+  await topology.publish(
+    'items',
+    Array.from({ length: count }, (_, n) => of(`acme/${n}`, 'add')),
+  );
   const misplaced = { prefix: 'acme/', dryRun: true };
   await assert.rejects(topology.erase(misplaced), /found dryRun: options go in the second argument/);
   await assert.rejects(topology.erase('ada', misplaced), /keys or a prefix, not both/);
