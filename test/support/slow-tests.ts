@@ -45,6 +45,7 @@ export const SLOW: readonly string[] = [
   'scenario/store-of-keys',
   'scenario/testing-examples',
   'scenario/tasks',
+  'scenario/requests-and-streams',
   'scenario/time-travel',
   'scenario/timeline',
   'scenario/topic-deletion',
