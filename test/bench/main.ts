@@ -14,6 +14,7 @@ import { HELP, parseOptions, UsageError } from './options.ts';
 import { profileBench } from './profile-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
+import { streamsBench } from './streams-bench.ts';
 import { testingBench } from './testing-bench.ts';
 import { timelineBench } from './timeline-bench.ts';
 import { topicsBench } from './topics-bench.ts';
@@ -27,6 +28,7 @@ const BENCHES = {
   handlers: handlersBench,
   keys: keysBench,
   timeline: timelineBench,
+  streams: streamsBench,
   entries: entriesBench,
   erase: eraseBench,
   events: eventsBench,

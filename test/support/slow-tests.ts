@@ -46,6 +46,7 @@ export const SLOW: readonly string[] = [
   'scenario/testing-examples',
   'scenario/tasks',
   'scenario/requests-and-streams',
+  'simulation/event-path-requests',
   'scenario/time-travel',
   'scenario/timeline',
   'scenario/topic-deletion',

@@ -3,7 +3,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineHandler, defineTopic } from 'threadkeeper/plugin';
 
-const jobs = defineTopic('jobs', { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } });
+const jobs = defineTopic('jobs', {
+  '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) },
+});
 
 export default defineHandler<undefined, unknown>({
   name: 'asking',
