@@ -6,7 +6,7 @@
 
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { stateTopicOf } from '../operators/state-log.ts';
+import { readStateEvent, stateTopicOf } from '../operators/state-log.ts';
 import { deadLetterTopicOf } from '../results/dead-letter.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { readStoreEvent } from '../state/record-format.ts';
@@ -214,7 +214,9 @@ function countsOf(event: CloudEvent): StoreCounts | undefined {
   if (event.data === undefined) return undefined;
   // A task's outcome is an event to come.
   if (record?.type === 'note') return isTaskNote(record.name) ? WAITING_EVENT : undefined;
-  if (record?.type !== 'key') return record === null ? OPERATOR_ENTRY : WAITING_EVENT;
+  // A propagator may keep records of its own there.
+  if (record === null) return readStateEvent(event) === null ? undefined : OPERATOR_ENTRY;
+  if (record.type !== 'key') return WAITING_EVENT;
   const { state, timers, labels } = parseKeyRecord(record.text);
   if (state === undefined && timers.length === 0 && labels === undefined) return undefined;
   return {
