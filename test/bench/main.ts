@@ -15,6 +15,7 @@ import { profileBench } from './profile-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
 import { streamsBench } from './streams-bench.ts';
+import { tenantsBench } from './tenants-bench.ts';
 import { testingBench } from './testing-bench.ts';
 import { timelineBench } from './timeline-bench.ts';
 import { topicsBench } from './topics-bench.ts';
@@ -30,6 +31,7 @@ const BENCHES = {
   timeline: timelineBench,
   streams: streamsBench,
   entries: entriesBench,
+  tenants: tenantsBench,
   erase: eraseBench,
   events: eventsBench,
   kafka: kafkaBench,

@@ -209,6 +209,7 @@ const TABLES: Readonly<Record<string, string>> = {
   retry: 'retries',
   limits: 'rate-limits',
   perKey: 'rate-limits',
+  perTenant: 'rate-limits',
 };
 
 const UNITS: Readonly<Record<string, string>> = { Ms: 'ms', Bytes: 'bytes', Ticks: 'ticks', Hours: 'hours' };

@@ -70,6 +70,8 @@ class World {
   readonly #checkpoints = new Map<string, number>();
   readonly #problems: string[] = [];
   #life = 0;
+  /** The first call of the present handler. Calls that outlast a reload take none of its slots. */
+  #firstCall = 0;
   #isPaused = false;
   #isFixed = false;
 
@@ -117,6 +119,7 @@ class World {
   }
 
   #handler(clock: Clock): Handler<Ledger> {
+    this.#firstCall = this.#calls.length;
     const start = (state: Ledger, job: Job) => ({
       state: { ...state, started: [...state.started, job.id] },
       tasks: { [job.name]: { data: job } },
@@ -170,7 +173,8 @@ class World {
       !running.some((one) => one.key === key && one.name === name),
       `E192: two calls of ${key}/${name} at once`,
     );
-    this.#check(new Set([key, ...running.map((one) => one.key)]).size <= SLOTS, 'E193: too many keys run');
+    const own = running.filter((one) => this.#calls.includes(one, this.#firstCall));
+    this.#check(new Set([key, ...own.map((one) => one.key)]).size <= SLOTS, 'E193: too many keys run');
     this.#check((this.#ids.get(job.id) ?? id) === id, `E190: ${job.id} has a new id`);
     this.#check(Number(resumed) >= (this.#checkpoints.get(job.id) ?? -1), `E190: ${job.id} has lost its checkpoint`);
     const later = this.#sent.slice(Number(job.id) + 1).find((one) => one.key === key && one.name === name);

@@ -52,6 +52,7 @@ export const SLOW: readonly string[] = [
   'scenario/topic-deletion',
   'scenario/znode-watch',
   'scenario/zoo-cfg',
+  'scenario/tenants',
   'simulation/recipes',
   'simulation/replica',
   'simulation/tenants',

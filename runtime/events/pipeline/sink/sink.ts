@@ -279,7 +279,7 @@ export class Sink implements IntakeReader {
     const { slots, running, meanMs, inner } = runner.load;
     const { feed, storeBytes } = this.intake;
     const { keys, timers, delayed, problems } = feed.counts;
-    const tenants = this.#tenants();
+    const [tenants, oldestMs] = [this.#tenants(), this.#scheduler.oldestMs(seams.clock.elapsedMs())];
     const readAheadProblem = fair !== null && index.wanted > 0 ? this.#committer.index.problem : null;
     return {
       inFlight: this.inFlight,
@@ -304,7 +304,7 @@ export class Sink implements IntakeReader {
       ...this.#options.limiters.statusOf(this.#options.pipeline),
       lateTimers: this.lateTimers(),
       storeBytes,
-      oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),
+      oldestMs: tenants?.length ? Math.max(oldestMs ?? 0, ...tenants.map((one) => one.oldestMs)) : oldestMs,
       handlerMs: meanMs,
       stall: this.stall(),
     };

@@ -1,0 +1,68 @@
+/** A backlog that was read ahead, in a real data directory. */
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Handler } from '../../core/hooks/steps.ts';
+import { stallLines } from '../../runtime/app/processes/combined-flows.ts';
+import { eventually } from '../support/eventually.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('scenario/tenants');
+
+function jobs(tenant: string, count: number, keys = count) {
+  return Array.from({ length: count }, (_, n) => ({
+    type: 'job',
+    id: `${tenant}${n}`,
+    partitionkey: `${tenant}/${n % keys}`,
+  }));
+}
+
+t('a seek clears the backlog, and a rename, a rebuild and dropping the settings keep it', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'threadkeeper-tenants-'));
+  const handled: string[] = [];
+  const use: Handler['handle'] = ({ id }) => void handled.push(id);
+  const open = (names: { name: string; formerly?: string }, limits = {}) =>
+    start({
+      log: () => {},
+      config: {
+        ensemble: { clientPort: 0, replicas: 1, dataDir },
+        propagator: 'log',
+        topics: { in: { partitions: 1 } },
+        pipelines: [{ ...names, topic: 'in', handler: { use, limits } }],
+      },
+    });
+  let runtime = await open({ name: 'p' }, { perTenant: { perSecond: 0.0001 } });
+  const flows = () => runtime.pipelines.status().pipelines;
+  const untilStored = (count: number) =>
+    eventually(() => flows().every(({ stored, inFlight }) => stored === count && inFlight === 0), {
+      withinMs: 120_000,
+    });
+  try {
+    await runtime.publish('in', jobs('a', 1500));
+    await untilStored(1499);
+    assert.match(
+      flows()
+        .flatMap((flow) => stallLines(flow))
+        .join(),
+      /p: tenant "a" has 0 running and 1499 waiting.*perTenant.perSecond/,
+    );
+    await (await runtime.eventLog()).seek('in', 'p', 'end');
+    await runtime.publish('in', jobs('b', 200, 1));
+    await untilStored(199);
+    await eventually(async () => (await runtime.pipelines.lag('p')) === 199);
+    await runtime.pipelines.pause('p');
+    await runtime.close();
+    rmSync(join(dataDir, 'stores'), { recursive: true });
+    runtime = await open({ name: 'q', formerly: 'p' });
+    await runtime.publish('in', { type: 'job', id: 'last', partitionkey: 'b/0' });
+    await runtime.pipelines.drain('q');
+    assert.equal(handled, ['a0', ...jobs('b', 200).map(({ id }) => id), 'last']);
+  } finally {
+    await runtime.close();
+    rmSync(dataDir, { recursive: true });
+  }
+});
+
+t.run();
