@@ -122,6 +122,8 @@ export interface StatefulResult<State = unknown> extends HandlerResult {
   readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>> | undefined;
   /** `TaskSettings`, if the plugin declares `tasks`. Otherwise it is ignored. */
   readonly tasks?: unknown;
+  /** `{ traceparent, tracestate }`, if the plugin declares `tasks`: this result's tasks and timers continue that trace, not the event's. */
+  readonly trace?: unknown;
   /** `EntrySettings`, if the plugin declares `entries`. Otherwise it is ignored. */
   readonly entries?: unknown;
   /** `LabelSettings`, if the plugin declares `labels`. Otherwise it is ignored. */

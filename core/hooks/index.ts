@@ -22,7 +22,7 @@ export type {
   ZnodeEffect,
 } from '../events/contracts.ts';
 export type { EntriesOptions, Entry, EntrySettings } from '../events/entries/entries.ts';
-export type { StateView, ViewedKey } from '../events/entries/state-view.ts';
+export type { StateView, ViewedKey, ViewedTask } from '../events/entries/state-view.ts';
 export type { RawRecord, RecordHeader, RecordLocation } from '../events/envelope/carried-record.ts';
 export { emitIdOf } from '../events/envelope/emit-id.ts';
 export {

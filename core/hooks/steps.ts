@@ -21,6 +21,8 @@ import type { TreeAccess, WatchZnode } from './tree-access.ts';
 
 /** The time for plugins. In tests it is virtual, so use it instead of `Date.now` and `setTimeout`. */
 export interface Clock {
+  /** True in a test topology, where a plugin can afford stricter checks. */
+  readonly isVirtual?: boolean;
   /**
    * Wall-clock time in milliseconds since 1970, for timestamps and calendars. It jumps when the system clock is set.
    */

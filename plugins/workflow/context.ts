@@ -1,6 +1,14 @@
 /** What a workflow's `run` gets: the types of its functions, and the error that a failed step throws. */
 
-import type { CloudEvent, EventInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type {
+  CloudEvent,
+  EventInitOf,
+  PluginLog,
+  ReplyOf,
+  StandardSchema,
+  TaskContext,
+  TopicRef,
+} from '../../core/hooks/index.ts';
 
 /** A value after a trip through JSON: a `Date` becomes a string. */
 export type Stored<Value> = Value extends { toJSON(): infer Json }
@@ -17,9 +25,12 @@ export interface StepCall {
   readonly id: string;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** Aborts at a timeout, when a shutdown runs out of time, or when the partition moves. Pass it to `fetch`. */
+  /** Aborts at a timeout, at a cancel with `abortOnCancel`, when a shutdown runs out of time, or when the partition moves. Pass it to `fetch`. */
   readonly signal: AbortSignal;
 }
+
+/** What a step gets for one attempt, with its stream and its checkpoint. */
+export interface StepContext extends StepCall, Pick<TaskContext, 'write' | 'checkpoint' | 'resumed'> {}
 
 /** How a step and its undo are retried. */
 export interface StepRetry {
@@ -31,7 +42,7 @@ export interface StepRetry {
   readonly maxDelayMs?: number | undefined;
   /** How long `UnavailableError` uses no attempt. Default: one hour. */
   readonly unavailableMs?: number | undefined;
-  /** Limits each attempt. The handler's `timeoutMs` (30 seconds) always applies too. */
+  /** Limits each attempt, up to a day. Default: the handler's `timeoutMs` (30 seconds). */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -42,13 +53,27 @@ export interface StepOptions<Result = unknown> extends StepRetry {
    * taken effect. `stepId` is the `id` that the step had.
    */
   undo?(result: Stored<Result> | undefined, call: StepCall & { readonly stepId: string }): unknown;
+  /** A cancel aborts the step's signal, instead of waiting for its result. Default false. */
+  readonly abortOnCancel?: boolean | undefined;
+}
+
+/** The options of `call`. */
+export interface CallOptions {
+  /** If the run fails or is cancelled before the reply, the child's key gets an event of this type. */
+  readonly cancelWith?: string | undefined;
+  /** Default: no limit. A `memory` topic needs one. */
+  readonly timeoutMs?: number | undefined;
+  /** The pipeline that replies, if several read the topic. */
+  readonly pipeline?: string | undefined;
 }
 
 /** The options of `waitFor`. */
 export interface WaitOptions<Data = unknown> {
   /** After this time, the wait resolves with `undefined`. Default: no limit. */
   readonly timeoutMs?: number | undefined;
-  /** Checks and types the event's `data`. An event that does not match is refused, and the wait continues. */
+  /** Takes only an event whose `data` has these fields, with equal values. */
+  readonly match?: Readonly<Record<string, unknown>> | undefined;
+  /** Checks and types the event's `data`. An event that fails it is refused, and the wait continues. */
   readonly schema?: StandardSchema<unknown, Data> | undefined;
 }
 
@@ -61,11 +86,13 @@ export interface WorkflowContext<Options = undefined> {
   /** Calls `action` until it succeeds, and stores its result as JSON. After the last attempt, it throws a `StepError`. */
   step<Result>(
     name: string,
-    action: (call: StepCall) => Result | PromiseLike<Result>,
+    action: (call: StepContext) => Result | PromiseLike<Result>,
     options?: StepOptions<NoInfer<Result>>,
   ): Promise<Stored<Result>>;
   /** Resolves after `ms`, also across restarts. */
   sleep(name: string, ms: number): Promise<void>;
+  /** Resolves at a time: a `Date`, milliseconds since 1970, or an RFC 3339 string. */
+  sleepUntil(name: string, time: Date | number | string): Promise<void>;
   /** Resolves with the key's next event of this type, even if that came before the call. */
   waitFor<Data = unknown>(
     type: string,
@@ -76,21 +103,49 @@ export interface WorkflowContext<Options = undefined> {
     type: string,
     options: WaitOptions<Data>,
   ): Promise<(CloudEvent & { readonly data: Data }) | undefined>;
-  /** Publishes an event exactly once, after the result of the step before it is committed. */
+  /** Publishes an event exactly once, with its data as it is now. An undo can call it too. */
   emit<Topic extends TopicRef>(name: string, topic: Topic, event: EventInitOf<NoInfer<Topic>>): void;
+  /** Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`. */
+  call<Topic extends TopicRef>(
+    name: string,
+    topic: Topic,
+    event: EventInitOf<NoInfer<Topic>>,
+    options?: CallOptions,
+  ): Promise<ReplyOf<Topic>>;
+  /**
+   * Calls `each` for every item, `concurrency` (10) at a time, and resolves with the results in order. After a failure it
+   * starts no more, and rejects once the running ones have ended.
+   */
+  map<Item, Result>(
+    items: Iterable<Item>,
+    each: (item: Item, index: number) => Result | PromiseLike<Result>,
+    options?: { readonly concurrency?: number | undefined },
+  ): Promise<Result[]>;
+  /** The time of the run's latest progress, in milliseconds since 1970. It is the same in every replay. */
+  now(): number;
+  /** Writes to the runtime's log, with the run's key. It is quiet in replays. */
+  readonly log: PluginLog;
 }
 
-/** A step has failed its last attempt. It is rebuilt from the run's state, so it has no other fields of the original error. */
+/** A step has failed its last attempt, or a call has failed. It has the message, `code` and causes of the original error. */
 export class StepError extends Error {
   /** The name of the step. */
   readonly step: string;
-  /** The `code` of the original error, if that was a string. */
-  readonly code: string | undefined;
+  /** The `code` of the original error, `timeout`, or the reason of a failed call. */
+  readonly code: string | number | undefined;
 
-  constructor(message: string, { step, code }: { readonly step: string; readonly code?: string | undefined }) {
-    super(message);
+  constructor(
+    message: string,
+    { step, code, cause }: { readonly step: string; readonly code?: string | number | undefined } & ErrorOptions,
+  ) {
+    super(message, cause === undefined ? undefined : { cause });
     this.name = 'StepError';
     this.step = step;
     this.code = code;
+  }
+
+  /** Lets `run` return the results of `Promise.allSettled`. */
+  toJSON(): Pick<StepError, 'name' | 'message' | 'step' | 'code'> {
+    return { name: this.name, message: this.message, step: this.step, code: this.code };
   }
 }

@@ -1,286 +1,224 @@
 /**
- * The life of a run, as a handler with state, timers, `replyLater` and `onFailure`:
+ * A workflow as a handler: a step is a task, its record is an entry, and the run's status is a label. Each method records what has
+ * happened to the run, and turn.ts continues from there.
  *
- *     not-started ──▶ running ─┬─ run returns ─────────────────────────────▶ done ─────────────┬──▶ forgotten after keepMs
- *                              └─ run throws, or a cancel ──▶ undoing ─────▶ failed, cancelled ┘
- *                                                              └─ an undo fails for good: a dead letter, until a redrive
+ * A key has three timers: `continue` for its next deadline, `forget` after its end, and `retry` from `retryRun`.
  */
 
 import { createHash } from 'node:crypto';
 import {
   type CloudEvent,
+  type FailedCall,
   type HandlerContext,
   type Handling,
-  type LaterReply,
+  type KeyAccess,
   NonRetryableError,
-  RequestError,
-  type StandardSchema,
+  type Task,
+  type TaskContext,
+  type TaskOutcome,
   type Timer,
-  type TimerSetting,
-  type TypedHandler,
   type TypedResult,
+  traceOf,
 } from '../../core/hooks/index.ts';
-import type { Firing } from './attempts.ts';
-import type { StepRetry, WorkflowContext } from './context.ts';
-import { type Outcome, Replay } from './replay.ts';
-import {
-  endStep,
-  labelOf,
-  messageOf,
-  propertiesOf,
-  Room,
-  stepsToUndo,
-  TOO_LARGE,
-  type WorkflowRun,
-} from './run-state.ts';
-import { check, Turn, type TurnServices } from './turn.ts';
+import { type CachedRun, RunCache } from './cache.ts';
+import { addEarlyEvent, expireEarlyEvents, takeEarlyCancel } from './early-events.ts';
+import { messageOf, propertiesOf } from './errors.ts';
+import type { Workflow } from './replay.ts';
+import { isRetried } from './retry.ts';
+import type { RunHead, StoredStep, TaskData } from './run.ts';
+import { idOf, labelOf, type WorkflowRun } from './run-state.ts';
+import { catchRejections } from './scope.ts';
+import { endCall, Send } from './send.ts';
+import { endStep, Step, skipped } from './step.ts';
+import { stuckText, Turn } from './turn.ts';
+import { endUndo, findUndo } from './undo.ts';
+import { check, copyOf, sizeOf, writeOutput } from './values.ts';
 
-/** A definition with its defaults, and without its types. */
-export interface Workflow<Options> {
-  readonly name: string;
-  readonly startOn: string;
-  readonly cancelOn: string | undefined;
-  readonly keepMs: number;
-  readonly retry: StepRetry;
-  readonly input: StandardSchema | undefined;
-  readonly reply: StandardSchema | undefined;
-  run(event: CloudEvent, context: WorkflowContext<Options>): unknown;
-}
-
-/** Bounds for one key. */
-const EARLY = { events: 100, characters: 64 * 1024 } as const;
 const CALLERS_MAX = 100;
 const WARN_EVERY_MS = 10_000;
 const WARN_KINDS_MAX = 1000;
+/** Tests replay at every turn, which takes time with the square of the steps. */
+const TEST_REPLAY_STEPS_MAX = 200;
+const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null } } as const;
 
-type Result = TypedResult<WorkflowRun>;
+type Call = Handling & KeyAccess;
 
-/** A run during one call of the handler. */
-interface Call {
-  readonly key: string;
-  readonly run: WorkflowRun;
-}
-
-export class WorkflowHandler<Options> implements TypedHandler {
-  readonly #workflow: Workflow<Options>;
-  readonly #options: Options;
+export class WorkflowHandler {
+  readonly #workflow: Workflow;
   readonly #context: HandlerContext;
+  readonly #cache: RunCache;
   /** By kind: the elapsed time of the last warning, and how many were left out since. */
   readonly #warned = new Map<string, { readonly atMs: number; more: number }>();
 
-  constructor(workflow: Workflow<Options>, options: Options, context: HandlerContext) {
+  constructor(workflow: Workflow, context: HandlerContext) {
     this.#workflow = workflow;
-    this.#options = options;
     this.#context = context;
+    this.#cache = new RunCache((key) => ({ workflow, key, log: context.log, warn: this.#warn.bind(this, key) }));
+    catchRejections();
   }
 
-  async handle(event: CloudEvent, { key, state, replyLater }: Handling): Promise<Result> {
-    const { name, startOn, cancelOn } = this.#workflow;
-    const run = runIn(state) ?? { workflow: name, status: 'not-started', steps: [], early: [], callers: [] };
-    const call = { key: key ?? '', run };
-    this.#expireEarlyEvents(call);
-    if (event.type === startOn) return await this.#onStart(call, event, replyLater());
-    if (run.status !== 'not-started' && (run.status !== 'running' || run.undoing !== undefined)) {
-      this.#warn(call, `late ${event.type}`, `event ${JSON.stringify(event.type)} is ignored: the run has ended`);
+  async handle(event: CloudEvent, call: Call): Promise<TypedResult> {
+    const { startOn, cancelOn } = this.#workflow;
+    const state = stateIn(call);
+    const ignore = () =>
+      this.#warn(call.key, `late ${event.type}`, `event ${JSON.stringify(event.type)} is ignored: the run has ended`);
+    if (event.type !== startOn && state !== undefined && hasEnded(state) && !isRetried(state, call.labels)) {
+      ignore();
       return {};
     }
-    if (event.type === cancelOn && run.status === 'running') return await this.#onCancel(call, event);
-    return await this.#onEvent(call, event);
+    return await this.#turn(call, async (turn) => {
+      const { head, nowMs } = turn.run;
+      // A topic in memory has no records, and so no timestamps.
+      const storedAtMs = Math.min(nowMs, call.timeMs ?? (Date.parse(event.time ?? '') || nowMs));
+      if (head.status === 'not-started') expireEarlyEvents(turn);
+      if (event.type === startOn) return await this.#onStart(turn, event, call.replyLater(), storedAtMs);
+      const isCancel = event.type === cancelOn && head.status === 'running';
+      if (isCancel) turn.abortOnCancel();
+      if (isCancel && head.retry === 'requested') delete head.retry;
+      if (head.undoing || head.hasReturned) return ignore();
+      if (!isCancel) return await addEarlyEvent(turn, event, storedAtMs);
+      turn.cancel();
+      await turn.proceed();
+    });
   }
 
-  async onTimer(timer: Omit<Timer, 'name'>, handling: Handling): Promise<Result> {
-    const run = runIn(handling.state);
-    if (run === null) return {};
-    const call = { key: timer.key, run };
-    this.#expireEarlyEvents(call);
-    if (run.status === 'not-started') return this.#keepEarlyEvents(run);
-    if (run.status !== 'running') return { state: null };
-    const step = stepsToUndo(run).at(-1);
-    if (step?.undo?.status === 'failed') throw new NonRetryableError(stuckText(run));
-    if (step?.undo?.status === 'stuck') step.undo = { status: 'pending' };
-    return (await this.#fire(call, { timer, handling })).result;
-  }
-
-  /** A step that has used up the runtime's attempts fails like any other. Everything else becomes a dead letter. */
-  async onFailure(
-    { timer, error }: Parameters<NonNullable<TypedHandler['onFailure']>>[0],
-    handling: Handling,
-  ): Promise<Result & { readonly handled?: boolean }> {
-    const run = timer ? runIn(handling.state) : null;
-    if (!timer || run?.status !== 'running') return {};
-    const undo = stepsToUndo(run).at(-1)?.undo;
-    if (undo?.status === 'failed') {
-      undo.status = 'stuck';
-      return { state: run, replies: answer(run, run.callers.splice(0)) };
-    }
-    if (undo?.status === 'stuck') undo.status = 'pending';
-    const firing = { timer, handling, failure: messageOf(error) };
-    const { result, turn } = await this.#fire({ key: timer.key, run }, firing);
-    if (turn.hasAttempted) return { ...result, handled: true };
-    return turn.hasBlamedEmit ? { state: run } : {};
-  }
-
-  async #onStart(call: Call, event: CloudEvent, caller: string | null): Promise<Result> {
-    const { key, run } = call;
-    const { clock, pipeline } = this.#context;
-    const isRepeat = run.status !== 'not-started';
-    if (isRepeat && (event.id !== run.event?.id || event.source !== run.event.source) && caller === null)
-      this.#warn(call, 'repeat', `event ${JSON.stringify(event.type)} starts nothing: the key already has a run`);
-    const isStuck = stepsToUndo(run).at(-1)?.undo?.status === 'stuck';
-    if (isStuck || run.endedAtMs !== undefined) return { replies: answer(run, [caller]) };
-    if (!isRepeat) {
+  async #onStart(turn: Turn, event: CloudEvent, caller: string | null, storedAtMs: number): Promise<void> {
+    const { run } = turn;
+    const { head } = run;
+    const { key, warn } = turn.cached.services;
+    if (head.status === 'not-started') {
+      const stored = copyOf(event);
+      const checked = await check(this.#workflow.input, stored.data, 'the event that starts the run');
+      if ('error' in checked) throw checked.error;
       // The same event gives the same ids, also if it is sent again after a lost disk.
-      const hash = createHash('sha256').update(JSON.stringify([pipeline, key, event.source, event.id]));
-      Object.assign(run, { status: 'running', id: hash.digest('hex').slice(0, 24), event, startedAtMs: clock.now() });
-    }
-    const room = new Room(run);
-    if (!isRepeat && room.isExceeded) throw new NonRetryableError(`the event is too large, because ${TOO_LARGE}`);
-    if (caller !== null) run.callers.push(caller);
-    const isFull = caller !== null && (run.callers.length > CALLERS_MAX || !room.take(caller));
-    const error = 'too many requests wait for this run: send yours again';
-    const evicted = isFull ? [{ to: run.callers.shift(), error }] : [];
-    const isCancelled = run.early.some(({ event }) => event.type === this.#workflow.cancelOn);
-    let result: Result = { state: run };
-    if (run.undoing === undefined)
-      result = isCancelled ? this.#cancel(call) : (await this.#advance(call, { event })).result;
-    return { ...result, replies: [...evicted, ...(result.replies ?? [])] };
+      const hash = createHash('sha256').update(JSON.stringify([this.#context.pipeline, key, event.source, event.id]));
+      Object.assign(head, { status: 'running', id: hash.digest('hex').slice(0, 24), startedAtMs: run.nowMs });
+      head.bytes += sizeOf(stored.data);
+      run.setStart({ event: stored, output: writeOutput(stored.data, checked.value) });
+      if (takeEarlyCancel(turn, storedAtMs)) turn.cancel();
+    } else if (caller === null) {
+      if (event.id !== run.start?.event.id || event.source !== run.start.event.source)
+        warn('repeat', `event ${JSON.stringify(event.type)} starts nothing: the key already has a run`);
+    } else if (event.workflowcall === 'retry') requestRetry(turn);
+    if (caller !== null && head.callers.push(caller) > CALLERS_MAX)
+      turn.replies.push({ to: head.callers.shift(), error: 'too many requests wait for this run: send yours again' });
+    if (hasEnded(head) || (head.stuck?.hasLetter && head.stuck.rejectsCallers)) turn.answer();
+    else await turn.proceed();
   }
 
-  async #onCancel(call: Call, event: CloudEvent): Promise<Result> {
-    const { run } = call;
-    // A cancel waits for the running step, and so for the emits that follow it.
-    if (run.steps.some(({ kind, dueAtMs }) => kind === 'emit' && dueAtMs !== undefined)) {
-      const { result } = await this.#advance(call, { event });
-      const isOver = run.status !== 'running' || run.undoing !== undefined;
-      return isOver ? result : { ...result, ...this.#cancel(call) };
-    }
-    const { result } = await this.#withTurn(call, async (turn) => {
-      await turn.noteUndos();
-      return this.#cancel(call);
-    });
-    return result;
-  }
-
-  async #onEvent(call: Call, event: CloudEvent): Promise<Result> {
-    const { run } = call;
-    const early = { atMs: this.#context.clock.now(), event };
-    if (!new Room(run).take(early)) throw new NonRetryableError(`the event does not fit, because ${TOO_LARGE}`);
-    run.early.push(early);
-    const result =
-      run.status === 'running' ? (await this.#advance(call, { event })).result : this.#keepEarlyEvents(run);
-    const isTooMuch = run.early.length > EARLY.events || JSON.stringify(run.early).length > EARLY.characters;
-    if (!isTooMuch || !run.early.includes(early)) return result;
-    throw new NonRetryableError(
-      `no waitFor has asked for event ${JSON.stringify(event.type)}, and a key keeps at most ${EARLY.events} early events of ${EARLY.characters} characters in all: redrive it once the run waits`,
-    );
-  }
-
-  async #fire(call: Call, firing: Firing): Promise<{ result: Result; turn: Turn }> {
-    if (call.run.undoing === undefined) return await this.#advance(call, firing);
-    return await this.#withTurn(call, async (turn) => {
-      await turn.undo(firing);
-      return this.#undoNext(call.run);
-    });
-  }
-
-  #advance(call: Call, cause: Firing | { readonly event: CloudEvent }) {
-    return this.#withTurn(call, async (turn) => {
-      const next = await turn.advance(cause);
-      const { events } = turn;
-      if ('wakeAtMs' in next) return { state: call.run, events, timers: continueAt(next.wakeAtMs) };
-      const outcome = 'value' in next ? await this.#checkResult(turn, next.value) : next;
-      if ('value' in outcome) {
-        call.run.result = outcome.value;
-        return { ...this.#end(call.run, 'done'), events };
+  async onTimer(timer: Timer, call: Call): Promise<TypedResult> {
+    const state = stateIn(call);
+    if (state === undefined || (timer.name === 'forget' && hasEnded(state) && !isRetried(state, call.labels)))
+      return FORGOTTEN;
+    return await this.#turn(call, async (turn) => {
+      const { head, nowMs } = turn.run;
+      turn.timer = timer;
+      if (timer.name === 'retry' && (head.undoing ?? head.status) === 'failed') requestRetry(turn);
+      if (head.stuck && !head.stuck.hasLetter && timer.name !== 'retry')
+        throw new NonRetryableError(stuckText(head.stuck));
+      if (head.stuck) unstick(turn);
+      if (head.status === 'not-started') expireEarlyEvents(turn);
+      else if (head.status === 'running') await turn.proceed();
+      else {
+        // A repair has ended the run.
+        turn.timers.forget = { at: (head.endedAtMs ?? nowMs) + this.#workflow.keepMs };
+        turn.answer();
       }
-      const message = messageOf(outcome.error);
-      this.#warn(call, 'failed', `the run has failed: ${message}`, outcome.error);
-      return { ...this.#startUndo(call.run, 'failed', message), events };
     });
   }
 
-  /** Starts a replay, and abandons it afterwards. */
-  async #withTurn(call: Call, use: (turn: Turn) => Promise<Result>) {
-    const { key, run } = call;
-    const { input, retry, startOn, cancelOn } = this.#workflow;
-    // The run stores the schema's input, because its output need not be JSON.
-    const event: CloudEvent = JSON.parse(JSON.stringify(run.event));
-    const checked = await check(input, event.data, 'the event that starts the run');
-    if ('error' in checked) throw checked.error;
-    const warn: TurnServices['warn'] = (kind, text, error) => this.#warn(call, kind, text, error);
-    const replay = new Replay([startOn, cancelOn]);
-    const turn = new Turn(run, replay, { clock: this.#context.clock, retry, warn });
-    replay.start((context) => this.#workflow.run({ ...event, data: checked.value }, context), key, this.#options);
+  async runTask({ key, data }: Task<TaskData>, task: TaskContext): Promise<unknown> {
+    const { signal, attempt, entries } = task;
+    const state = stateIn(task);
+    if (state?.status !== 'running' || 'steps' in state) throw skipped('its run is gone');
+    const onEnd = this.#cache.noteRunning(key, { step: data.step, attempt });
+    signal.addEventListener('abort', onEnd);
     try {
-      return { result: await use(turn), turn };
+      const cached = await this.#cache.forTask(key, state, entries);
+      const record = cached.run.stepOf(data);
+      if (record === undefined || (record.undo === undefined && attempt > (record.lastAttempt ?? Infinity)))
+        throw skipped('its run no longer waits for it');
+      const step = await cached.alone(() => this.#findStep(cached, record));
+      signal.throwIfAborted();
+      if (record.undo !== undefined) return await step.undo(record, task);
+      return await step.attempt(record, task, () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined);
     } finally {
-      replay.close((text) => warn('closed', text));
+      onEnd();
     }
   }
 
-  async #checkResult(turn: Turn, returned: unknown): Promise<Outcome> {
-    try {
-      const value = turn.storable(returned, 'the result of run');
-      const checked = await check(this.#workflow.reply, value, 'the result of run');
-      return 'error' in checked ? checked : { value };
-    } catch (error) {
-      return { error };
+  async #findStep(cached: CachedRun, record: StoredStep): Promise<Step> {
+    this.#dropStaleReplay(cached, 'same trace');
+    if (record.undo !== undefined) {
+      const found = await findUndo(cached, record);
+      if (typeof found === 'string') throw new NonRetryableError(found);
+      return found;
     }
+    const replay = await cached.replayed();
+    while (replay.outcome === null && (await replay.settleNext()));
+    const request = replay.requests.get(idOf(record));
+    if (request instanceof Step) return request;
+    throw skipped('the deployed code does not reach this step, which starts again once it does');
   }
 
-  #cancel({ run }: Call): Result {
-    return this.#startUndo(
-      run,
-      'cancelled',
-      `the run was cancelled by event ${JSON.stringify(this.#workflow.cancelOn)}`,
-    );
+  async onTask(outcome: TaskOutcome<unknown, TaskData>, call: Call): Promise<TypedResult> {
+    if (stateIn(call)?.status !== 'running') return {};
+    return await this.#turn(call, async (turn) => {
+      recordOutcome(turn, outcome);
+      await turn.proceed();
+    });
   }
 
-  #startUndo(run: WorkflowRun, undoing: 'failed' | 'cancelled', error: string): Result {
-    this.#abandonSteps(run);
-    return this.#undoNext(Object.assign(run, { undoing, error }));
+  /** A turn has failed for good, as when its emit is refused. An event stays a dead letter of its own. */
+  async onFailure({ task, timer, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
+    if ((task ?? timer) === undefined || stateIn(call)?.status !== 'running') return {};
+    const result = await this.#turn(call, async (turn) => {
+      const { run } = turn;
+      if (task !== undefined) {
+        // The outcome is committed alone, so a cancel can undo the step. The timer then meets the same failure.
+        recordOutcome(turn, task);
+        if (!run.head.stuck?.hasLetter) turn.timers.continue = { at: run.nowMs };
+        return;
+      }
+      if (!run.head.stuck && !run.head.undoing) await noteRefusal(turn.cached, messageOf(error)).catch(() => {});
+      run.head.stuck = { error: messageOf(error), ...run.head.stuck, hasLetter: true };
+      for (const record of run.steps.values())
+        if (record.undo?.status === 'failed') Object.assign(run.save(record).undo ?? {}, { status: 'stuck' });
+      if (run.head.stuck.rejectsCallers) turn.answer();
+    });
+    return { ...result, handled: task !== undefined };
   }
 
-  /** Schedules the next undo, or its dead letter, or ends the run. */
-  #undoNext(run: WorkflowRun): Result {
-    const step = stepsToUndo(run).at(-1);
-    if (step === undefined) return this.#end(run, run.undoing ?? 'failed');
-    step.undo ??= { status: 'pending' };
-    const { status, dueAtMs } = step.undo;
-    return { state: run, timers: continueAt((status === 'pending' ? dueAtMs : null) ?? this.#context.clock.now()) };
+  async #turn(call: Call, act: (turn: Turn) => Promise<void>): Promise<TypedResult> {
+    const key = call.key ?? '';
+    const cached = await this.#cache.forTurn(key, stateIn(call), call.entries);
+    const { run } = cached;
+    cached.token = null;
+    return await cached.alone(async () => {
+      const turn = new Turn(cached, () => this.#cache.runningIn(key));
+      const trace = run.start && traceIdOf(run.start.event);
+      this.#dropStaleReplay(
+        cached,
+        trace === undefined || trace === traceIdOf(call.event) ? 'same trace' : 'other trace',
+      );
+      run.nowMs = this.#context.clock.now();
+      if (isRetried(run.head, call.labels)) turn.retry();
+      await act(turn);
+      const result = turn.result();
+      cached.token = run.head.token;
+      this.#cache.keep(key, cached);
+      return run.head.status === 'not-started' && run.early.size === 0 ? FORGOTTEN : result;
+    });
   }
 
-  #end(run: WorkflowRun, status: 'done' | 'failed' | 'cancelled'): Result {
-    this.#abandonSteps(run);
-    Object.assign(run, { status, undoing: undefined, endedAtMs: this.#context.clock.now() });
-    const timers = { continue: null, forget: { afterMs: this.#workflow.keepMs } };
-    return { state: run, timers, replies: answer(run, run.callers.splice(0)) };
-  }
-
-  #abandonSteps(run: WorkflowRun): void {
-    for (const step of run.steps.filter(({ status }) => status === 'pending'))
-      endStep(run, step, 'abandoned', this.#context.clock.now());
-  }
-
-  /** For a key without a run. */
-  #keepEarlyEvents(run: WorkflowRun): Result {
-    const [oldest] = run.early;
-    if (oldest === undefined) return { state: null };
-    return { state: run, timers: { forget: { at: oldest.atMs + this.#workflow.keepMs } } };
-  }
-
-  #expireEarlyEvents(call: Call): void {
-    const { run } = call;
-    if (run.endedAtMs !== undefined) return;
-    const nowMs = this.#context.clock.now();
-    while (run.early[0] !== undefined && run.early[0].atMs + this.#workflow.keepMs <= nowMs) {
-      const type = JSON.stringify(run.early.shift()?.event.type);
-      this.#warn(call, 'expired', `early event ${type} is dropped: nothing has waited for it within keepMs`);
-    }
+  #dropStaleReplay(cached: CachedRun, caller: 'same trace' | 'other trace'): void {
+    const isTested = this.#context.clock.isVirtual && cached.run.steps.size <= TEST_REPLAY_STEPS_MAX;
+    if (isTested || (cached.isInOtherTrace && caller === 'same trace')) cached.replay = null;
+    if (cached.replay === null) cached.isInOtherTrace = caller === 'other trace';
   }
 
   /** An outage fails the same step of many runs, so each kind is logged only now and then. */
-  #warn({ key }: Call, kind: string, text: string, error?: unknown): void {
+  #warn(key: string | null, kind: string, text: string, error?: unknown): void {
     const { clock, log } = this.#context;
     const last = this.#warned.get(kind);
     if (last !== undefined && clock.elapsedMs() - last.atMs < WARN_EVERY_MS) return void last.more++;
@@ -293,22 +231,52 @@ export class WorkflowHandler<Options> implements TypedHandler {
 }
 
 /** The runtime has checked the state with `RUN_SCHEMA`. */
-function runIn(state: unknown): WorkflowRun | null {
-  return state === undefined ? null : (state as WorkflowRun);
+function stateIn({ state }: { readonly state?: unknown }): RunHead | WorkflowRun | undefined {
+  return state as RunHead | WorkflowRun | undefined;
 }
 
-function continueAt(atMs: number): Record<string, TimerSetting | null> {
-  return { continue: Number.isFinite(atMs) ? { at: atMs, data: atMs } : null, forget: null };
+function hasEnded({ status }: Pick<RunHead, 'status'>): boolean {
+  return status !== 'not-started' && status !== 'running';
 }
 
-function answer(run: WorkflowRun, callers: readonly (string | null)[]): LaterReply[] {
-  if (run.status === 'done') return callers.map((to) => ({ to, reply: run.result }));
-  const message = run.status === 'running' ? `${run.error}; then ${stuckText(run)}` : (run.error ?? '');
-  const error = new RequestError(run.status === 'cancelled' ? 'cancelled' : 'failed', message);
-  return callers.map((to) => ({ to, error }));
+function traceIdOf(event: CloudEvent): string | undefined {
+  return traceOf(event)?.traceparent.split('-')[1];
 }
 
-function stuckText(run: WorkflowRun): string {
-  const step = stepsToUndo(run).at(-1);
-  return `the undo of ${step === undefined ? 'a step' : labelOf(step)} failed: ${step?.undo?.error}. Redrive its dead letter to continue`;
+function recordOutcome({ run, cached: { replay } }: Turn, outcome: TaskOutcome): void {
+  const record = run.stepOf(outcome.data as TaskData | undefined);
+  if (record === undefined) return;
+  if (record.undo !== undefined) return endUndo(run, record, outcome);
+  if (record.kind === 'call') endCall(run, record, outcome);
+  else endStep(run, record, outcome);
+  const request = replay?.requests.get(idOf(record));
+  if (request !== undefined) replay?.update(request);
+}
+
+/** A run that is being undone finishes that first. */
+function requestRetry(turn: Turn): void {
+  const { head } = turn.run;
+  if (head.status === 'failed' || head.status === 'cancelled') turn.retry();
+  else if (head.undoing) head.retry ??= 'requested';
+  if (head.stuck) unstick(turn);
+}
+
+function unstick({ run, cached }: Turn): void {
+  delete run.head.stuck;
+  cached.replay = null;
+}
+
+/** Names the first event that the refused turn would have sent. */
+async function noteRefusal(cached: CachedRun, error: string): Promise<void> {
+  const replay = await cached.replayed();
+  while (replay.outcome === null && (await replay.settleNext()));
+  const sent = [...replay.unrecorded].filter((request) => request instanceof Send);
+  const [first] = sent;
+  if (first === undefined) return;
+  if (first.kind === 'emit') cached.run.begin(first, { error });
+  const what = `${labelOf(first)} to topic ${first.topicName}${sent.length > 1 ? ', or one after it,' : ''}`;
+  cached.services.warn(
+    'refused',
+    `${what} is not committed: ${error}. The run continues when you redrive its dead letter`,
+  );
 }

@@ -9,12 +9,16 @@ import {
   type TopicRef,
 } from '../../core/hooks/index.ts';
 import type { StepRetry, WorkflowContext } from './context.ts';
-import { type Workflow, WorkflowHandler } from './handler.ts';
-import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './replay.ts';
+import { WorkflowHandler } from './handler.ts';
+import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
+import type { Workflow } from './replay.ts';
 import { RUN_SCHEMA } from './run-schema.ts';
+import { RUN_VIEW } from './view.ts';
 
 export {
+  type CallOptions,
   type StepCall,
+  type StepContext,
   StepError,
   type StepOptions,
   type StepRetry,
@@ -22,7 +26,8 @@ export {
   type WaitOptions,
   type WorkflowContext,
 } from './context.ts';
-export type { Attempts, EarlyEvent, StepRecord, UndoRecord, WorkflowRun } from './run-state.ts';
+export { retryRun } from './retry.ts';
+export type { Attempts, EarlyEvent, ErrorRecord, StepRecord, UndoRecord, WorkflowRun } from './run-state.ts';
 
 const WEEK_MS = 7 * 86_400_000;
 
@@ -36,7 +41,7 @@ export interface WorkflowDefinition<Topic extends TopicRef = string, Options = u
   readonly startOn: string;
   /** The type of the event that cancels the key's run, and undoes its steps. Default: runs cannot be cancelled. */
   readonly cancelOn?: string;
-  /** How long an ended run and an early event are kept. Default: a week. */
+  /** How long an ended run is kept, and an event for a run that has not started. Default: a week. */
   readonly keepMs?: number;
   /** Defaults for the options of every step. */
   readonly retry?: StepRetry;
@@ -44,7 +49,7 @@ export interface WorkflowDefinition<Topic extends TopicRef = string, Options = u
   readonly concurrency?: number;
   /** Validates the handler's `options`. Without a schema, the workflow accepts no options. */
   readonly options?: StandardSchema<unknown, Options>;
-  /** Called again from the top whenever the run can continue, so effects, time and randomness belong in steps. */
+  /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
   run(event: EventOf<NoInfer<Topic>>, context: WorkflowContext<NoInfer<Options>>): Promise<ReplyInitOf<NoInfer<Topic>>>;
 }
 
@@ -67,7 +72,7 @@ export function defineWorkflow<Topic extends TopicRef = string, Options = undefi
   const fault = faultIn(definition);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);
   const typed = typeof topic === 'object' ? topic : undefined;
-  const workflow: Workflow<Options> = {
+  const workflow = (given: Options): Workflow => ({
     name,
     startOn,
     cancelOn,
@@ -76,17 +81,21 @@ export function defineWorkflow<Topic extends TopicRef = string, Options = undefi
     input: typed?.schema,
     reply: typed?.reply,
     // The handler passes the output of this topic's schema, so the cast is safe.
-    run: (event, context) => definition.run(event as EventOf<Topic>, context),
-  };
+    run: (event, context) => definition.run(event as EventOf<Topic>, { ...context, options: given }),
+  });
   return defineHandler<Options>({
     name,
     // Only its name: the schema is for the start event alone.
     topic: typeof topic === 'object' ? topic.name : (topic ?? name),
     concurrency,
     state: RUN_SCHEMA,
+    view: RUN_VIEW,
+    tasks: true,
+    entries: true,
+    labels: true,
     failures: true,
     ...(options === undefined ? {} : { options }),
-    create: (given, context) => new WorkflowHandler(workflow, given, context),
+    create: (given, context) => new WorkflowHandler(workflow(given), context),
   });
 }
 

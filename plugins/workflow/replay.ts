@@ -1,220 +1,263 @@
 /**
- * One call of `run`, from the top. It collects what `run` asks for, and settles nothing by itself: the caller settles one request at a
- * time, and lets `run` come to rest in between. So `run` sees the same order in every replay.
+ * One call of `run`, from the top. It stays suspended between turns, for as long as its run is cached.
+ *
+ * It collects what `run` asks for, and settles one request at a time, in the order in which their records have ended. `run` comes to
+ * rest in between. So it sees the same order whether it runs for the first time or is replayed.
  */
 
 import { nextTick } from 'node:process';
-import { type EventInit, NonRetryableError, type TopicRef } from '../../core/hooks/index.ts';
-import type { StepCall, StepOptions, WaitOptions, WorkflowContext } from './context.ts';
-import { labelOf, type StepRecord } from './run-state.ts';
+import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
+import { AwaitedPromise, PromiseUse } from './awaited.ts';
+import type { StepRetry, WorkflowContext } from './context.ts';
+import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
+import { faultInName } from './options.ts';
+import type { Run, StoredStep } from './run.ts';
+import { idOf, labelOf, type StepName } from './run-state.ts';
+import { scopes, type Warn } from './scope.ts';
+import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from './values.ts';
 
-type Details =
-  | { readonly kind?: undefined; readonly action: (call: StepCall) => unknown; readonly options: StepOptions }
-  | { readonly kind: 'sleep'; readonly ms: number }
-  | { readonly kind: 'waitFor'; readonly options: WaitOptions }
-  | { readonly kind: 'emit'; readonly topic: TopicRef; readonly event: EventInit };
-
-/** A call of `step`, `sleep`, `waitFor` or `emit`. */
-export type Request = Details & {
+/** A definition with its defaults and options, and without its types. */
+export interface Workflow {
   readonly name: string;
-  readonly nth: number | undefined;
-  /** See `idOf`. */
-  readonly id: string;
-  readonly promise: WatchedPromise;
-};
-export type StepRequest = Request & { readonly kind?: undefined };
-
-export type Outcome = { readonly value: unknown } | { readonly error: unknown };
-
-/** The workflow's code is wrong, so a retry cannot help. */
-export class Mistake extends NonRetryableError {}
-
-/** Identifies a step within its run. */
-export function idOf({ kind, name, nth }: Pick<StepRecord, 'kind' | 'name' | 'nth'>): string {
-  return `${kind ?? 'step'}:${nth ?? 1}:${name}`;
+  readonly startOn: string;
+  readonly cancelOn: string | undefined;
+  readonly keepMs: number;
+  readonly retry: StepRetry;
+  readonly input: StandardSchema | undefined;
+  readonly reply: StandardSchema | undefined;
+  run(event: CloudEvent, context: Omit<WorkflowContext, 'options'>): unknown;
 }
 
-/** Knows whether it was awaited. `await` calls `then` only on objects that are not native promises. */
-class WatchedPromise implements Promise<never> {
-  readonly [Symbol.toStringTag] = 'Promise';
-  isAwaited = false;
+export interface RunServices {
+  readonly workflow: Workflow;
+  readonly key: string;
+  readonly log: PluginLog;
+  readonly warn: Warn;
+}
+
+/** A call of `step`, `sleep`, `waitFor`, `emit` or `call`. Each kind extends it in its own file. */
+export abstract class Request implements StepName {
+  readonly kind: StepName['kind'];
+  readonly name: string;
+  nth: number | undefined;
+  id: string;
+  readonly replay: Replay;
+  readonly use = new PromiseUse();
   settle: (outcome: Outcome) => void = () => {};
-  readonly #outcome = new Promise<Outcome>((resolve) => {
-    this.settle = resolve;
-  });
+  readonly promise: Promise<never>;
 
-  // biome-ignore lint/suspicious/noThenProperty: it stands for a promise
-  then<Value, Caught>(
-    onValue?: ((value: never) => Value | PromiseLike<Value>) | null,
-    onError?: ((error: unknown) => Caught | PromiseLike<Caught>) | null,
-  ): Promise<Value | Caught> {
-    this.isAwaited = true;
-    // The signatures of `WorkflowContext` say what the value is.
-    const next = this.#outcome.then(valueOrThrow).then(onValue as (value: unknown) => Value, onError);
-    // `run` may be suspended before it awaits this.
-    next.catch(() => {});
-    return next;
+  constructor(replay: Replay, kind: StepName['kind'], name: string) {
+    this.replay = replay;
+    this.kind = kind;
+    this.name = name;
+    this.id = idOf(this);
+    const plain = new Promise<never>((resolve, reject) => {
+      // The signatures of `WorkflowContext` say what the value is.
+      this.settle = (outcome) => ('error' in outcome ? reject(outcome.error) : resolve(outcome.value as never));
+    });
+    this.promise = new AwaitedPromise(plain, this.use);
   }
 
-  catch<Caught>(onError?: ((error: unknown) => Caught | PromiseLike<Caught>) | null): Promise<Caught> {
-    return this.then((value) => value, onError);
+  get record(): StoredStep | undefined {
+    return this.replay.run.steps.get(this.id);
   }
 
-  finally(onEnd?: (() => void) | null): Promise<never> {
-    return this.then<never, never>().finally(onEnd);
+  /** Creates its record. @throws UsageError */
+  abstract begin(run: Run): unknown;
+
+  /** Starts its task, if it needs one. */
+  start?(run: Run, record: StoredStep): void;
+
+  /** What `run` gets once it is done. */
+  read({ result }: StoredStep): Outcome | Promise<Outcome> {
+    return { value: copyOf(result) };
   }
 }
 
-function valueOrThrow(outcome: Outcome): unknown {
-  if ('error' in outcome) throw outcome.error;
-  return outcome.value;
-}
-
-export const RETRY_OPTIONS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs'];
-const STEP_OPTIONS = [...RETRY_OPTIONS, 'undo'];
-const WAIT_OPTIONS = ['timeoutMs', 'schema'];
-const NUMBERS = [...RETRY_OPTIONS, 'ms', 'keepMs'];
-/** A thousand years: a timer's time must have a year of four digits. */
-const DURATION_MAX_MS = 1000 * 365 * 86_400_000;
-const NAME_MAX = 200;
+const NEVER = (): Promise<never> => new Promise(() => {});
 
 export class Replay {
+  readonly run: Run;
+  readonly services: RunServices;
   /** How `run` has ended; null while it waits. */
   outcome: Outcome | null = null;
-  /** Names the steps that are running. `run` rests meanwhile, so a request can only come from inside them. */
-  running: string | null = null;
-  /** All requests, in order. */
-  readonly requests: Request[] = [];
-  /** The requests that `run` waits for, by the id of the first with their name. */
-  readonly open = new Map<string, Request>();
-  readonly #counts = new Map<string, number>();
-  /** How many requests there were when `run` last continued. */
-  #earlier = 0;
-  /** Whether a wait has overlapped with another request. `run` may then hold a resolved promise, which wins a later race at once. */
-  #hasOverlapped = false;
-  #onLate: ((text: string) => void) | null = null;
-  readonly #reserved: readonly unknown[];
+  /** It ends the replay, and `run` cannot catch it. */
+  misuse: UsageError | null = null;
+  /** By id, in the order of their calls. */
+  readonly requests = new Map<string, Request>();
+  /** The requests that are not settled. Each is also in one of the next three, unless its task runs or its record has ended. */
+  readonly open = new Set<Request>();
+  readonly unrecorded = new Set<Request>();
+  readonly unstarted = new Set<Request>();
+  readonly waiting = new Set<Request>();
+  /** The request that `run` has last continued from. */
+  last: Request | undefined;
+  /** See `WorkflowContext.now`. */
+  nowMs: number;
+  /** Whether an earlier replay has continued from the same point without throwing. */
+  isRepeating = false;
+  /** Requests with a place in the order, the next one last. */
+  readonly #ended: { readonly request: Request; readonly order: number }[] = [];
+  /** By the id of the first with its name. */
+  readonly #latest = new Map<string, Request>();
+  #isRunning = false;
+  #hasProgressed = false;
 
-  /** @param reserved  the event types that never reach a `waitFor` */
-  constructor(reserved: readonly unknown[]) {
-    this.#reserved = reserved;
+  constructor(run: Run, services: RunServices) {
+    this.run = run;
+    this.services = services;
+    this.nowMs = run.head.startedAtMs ?? 0;
   }
 
-  start<Options>(run: (context: WorkflowContext<Options>) => unknown, key: string, options: Options): void {
-    const context: WorkflowContext<Options> = {
-      key,
-      options,
-      step: (name: string, action: (call: StepCall) => unknown, options: StepOptions = {}) =>
-        this.#request(name, { action, options }),
-      sleep: (name, ms) => this.#request(name, { kind: 'sleep', ms }),
-      waitFor: (type: string, options: WaitOptions = {}) => this.#request(type, { kind: 'waitFor', options }),
-      emit: (name, topic, event) => void this.#request(name, { kind: 'emit', topic, event }),
-    };
-    new Promise((resolve) => resolve(run(context))).then(
-      (value) => this.end(this.#notAwaited() ?? { value }),
-      (error: unknown) => this.end({ error }),
+  /** Whether `run` has stopped at a point that the run had passed. After new results and all recorded steps, a deploy has only reordered them. */
+  get isBehind(): boolean {
+    return (
+      this.isRepeating && !(this.#hasProgressed && [...this.run.steps.keys()].every((id) => this.requests.has(id)))
     );
+  }
+
+  async start(context: Parameters<Workflow['run']>[1]): Promise<void> {
+    const { run } = this;
+    const { workflow, warn } = this.services;
+    const { start } = run;
+    if (start === undefined) throw new UsageError('the run has no starting event: delete its state, or repair it');
+    const isChecked = start.output !== undefined;
+    const data = await this.accepted(start, workflow.input, start.event.data, 'the event that starts the run');
+    if (!isChecked) run.setStart(start);
+    if (this.misuse !== null) return;
+    const event = { ...start.event, data };
+    const end = (outcome: Outcome): void => {
+      if (this.#isRunning) this.outcome = outcome;
+    };
+    this.isRepeating = [...run.steps.values()].some(({ kind }) => kind !== 'emit');
+    await this.#continue(() =>
+      scopes
+        .run({ warn }, async () => await workflow.run(event, context))
+        .then(
+          (value) => end({ value }),
+          (error: unknown) => end({ error }),
+        ),
+    );
+  }
+
+  /** Takes a request from `run`. @param fault  what is wrong with its arguments */
+  add(request: Request, fault: string | null): Promise<never> {
+    if (!this.accepts(request)) return NEVER();
+    const before = this.#latest.get(request.id);
+    const isTwice = before !== undefined && this.open.has(before) && !before.use.hasLost;
+    const twice =
+      'is called while another with that name is unfinished: give each its own name, or await the first promise again';
+    const mayOverlap = request.kind === 'sleep' || request.kind === 'waitFor';
+    const found = faultInName(request.name) ?? fault ?? (isTwice && !mayOverlap ? twice : null);
+    if (found !== null) return this.refuse(new UsageError(`${labelOf(request)} ${found}`));
+    this.#latest.set(request.id, request);
+    request.nth = before && (before.nth ?? 1) + 1;
+    request.id = idOf(request);
+    this.requests.set(request.id, request);
+    if (request.kind !== 'emit') this.open.add(request);
+    this.update(request);
+    return request.promise;
+  }
+
+  /** Whether `run` itself is calling, and may still ask for something. @throws UsageError inside a step */
+  accepts(request: StepName): boolean {
+    const inside = scopes.getStore()?.inside;
+    if (inside !== undefined) {
+      const fix = 'call it from run, or use a plain function inside the step';
+      throw new UsageError(`${labelOf(request)} is called inside ${inside}: ${fix}`);
+    }
+    if (!this.#isRunning) {
+      const why = 'run has already ended or paused: await only step, call, map, sleep and waitFor in run';
+      this.services.warn('late', `${labelOf(request)} is ignored, because ${why}`);
+    }
+    return this.#isRunning && this.misuse === null;
+  }
+
+  refuse(error: UsageError): Promise<never> {
+    this.misuse ??= error;
+    return NEVER();
+  }
+
+  /** Call it after the status or the task of a request's record has changed. */
+  update(request: Request): void {
+    const { record } = request;
+    for (const set of [this.unrecorded, this.unstarted, this.waiting]) set.delete(request);
+    if (record?.keepsOrder || (hasOutcome(record) && this.open.has(request))) this.#enqueue(request, record.order);
+    if (hasOutcome(record)) return;
+    if (record?.status !== 'pending' || request.kind === 'emit') this.unrecorded.add(request);
+    else if (request.start === undefined) this.waiting.add(request);
+    else if (record.task === undefined) this.unstarted.add(request);
+  }
+
+  /** Settles the request whose record has ended first. @param except  a record to pass over */
+  async settleNext(except?: StoredStep): Promise<boolean> {
+    for (let next = this.#ended.at(-1); next !== undefined && this.misuse === null; next = this.#ended.at(-1)) {
+      const { request } = next;
+      const { record } = request;
+      if (record?.keepsOrder && this.open.has(request)) return false;
+      this.#ended.pop();
+      if (record === undefined || !hasOutcome(record) || record === except || !this.open.has(request)) continue;
+      const outcome = record.status === 'failed' ? { error: stepErrorOf(record) } : await request.read(record);
+      if (this.misuse !== null) return false;
+      this.nowMs = Math.max(this.nowMs, record.endedAtMs ?? 0);
+      if (this.outcome === null) this.isRepeating = !record.isNew;
+      this.#hasProgressed ||= !this.isRepeating;
+      await this.settle(request, outcome);
+      if (record.isNew && this.misuse === null && !(this.outcome !== null && 'error' in this.outcome)) {
+        Object.assign(record, { isNew: undefined });
+        if (!this.run.isFull) this.run.save(record);
+      }
+      return true;
+    }
+    return false;
+  }
+
+  settle(request: Request, outcome: Outcome): Promise<void> {
+    this.open.delete(request);
+    this.last = request;
+    return this.#continue(() => request.settle(outcome));
+  }
+
+  /** The schema's output for a value that the run has accepted. After an upgrade or a repair, it is noted in `stored` first. */
+  async accepted(
+    stored: { output?: SchemaOutput | undefined },
+    schema: StandardSchema | undefined,
+    input: unknown,
+    what: string,
+  ): Promise<unknown> {
+    if (stored.output !== undefined && stored.output !== 'unstorable') return readOutput(input, stored.output);
+    const checked = await check(schema, copyOf(input), what);
+    if ('value' in checked) {
+      stored.output ??= writeOutput(input, checked.value);
+      const text = `the schema of ${what} runs in every replay, because its output cannot be stored: return plain data from it`;
+      if (stored.output === 'unstorable') this.services.warn('output', text);
+      return checked.value;
+    }
+    if (stored.output === 'unstorable') return void this.refuse(new UnsupportedError(messageOf(checked.error)));
+    this.services.warn('accepted', `${messageOf(checked.error)}. It was accepted earlier, so run gets it unchanged`);
+    stored.output = 'same';
+    return copyOf(input);
   }
 
   /** Resolves when `run` can go no further: a tick that a microtask requests comes after all other microtasks. */
-  rest(): Promise<void> {
-    return new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));
+  async #continue(act: () => void): Promise<void> {
+    this.#isRunning = true;
+    act();
+    await new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));
+    this.#isRunning = false;
   }
 
-  settle(request: Request, outcome: Outcome): void {
-    this.#hasOverlapped ||= this.open.size > 1 && [...this.open.values()].some(({ kind }) => kind !== undefined);
-    this.open.delete(idOf({ kind: request.kind, name: request.name }));
-    this.#earlier = this.requests.length;
-    request.promise.settle(outcome);
-  }
-
-  /** The first outcome counts, so `run` cannot catch a mistake. */
-  end(outcome: Outcome): void {
-    this.outcome ??= outcome;
-  }
-
-  /** Leaves `run` waiting forever, to be garbage-collected. */
-  close(onLate: (text: string) => void): void {
-    this.#onLate = onLate;
-  }
-
-  #request(name: string, details: Details): WatchedPromise {
-    const { kind } = details;
-    const first = idOf({ kind, name });
-    const promise = new WatchedPromise();
-    if (this.running !== null) {
-      throw new Mistake(
-        `${labelOf({ kind, name })} is called inside ${this.running}: call it from run, or use a plain function inside the step`,
-      );
+  #enqueue(request: Request, order: number): void {
+    let [low, high] = [0, this.#ended.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#ended[middle]?.order ?? 0) > order) low = middle + 1;
+      else high = middle;
     }
-    this.#onLate?.(
-      `${labelOf({ kind, name })} is ignored, because run has already ended or paused: await only step, sleep and waitFor in run`,
-    );
-    if (this.outcome !== null || this.#onLate !== null) return promise;
-    const fault = this.open.has(first)
-      ? 'is called while another with that name is unfinished: give each its own name, or await the first promise again'
-      : faultIn(name, details, this.#reserved);
-    if (fault !== null) {
-      this.end({ error: new Mistake(`${labelOf({ kind, name })} ${fault}`) });
-      return promise;
-    }
-    const count = (this.#counts.get(first) ?? 0) + 1;
-    this.#counts.set(first, count);
-    const nth = count === 1 ? undefined : count;
-    const request = { name, nth, id: idOf({ kind, name, nth }), promise, ...details };
-    this.requests.push(request);
-    if (kind !== 'emit') this.open.set(first, request);
-    return promise;
-  }
-
-  /** The loser of a race was awaited, and was requested before the winner resolved. */
-  #notAwaited(): Outcome | null {
-    const request = this.requests.find(
-      ({ kind, promise }, at) =>
-        (kind === undefined || kind === 'sleep') &&
-        (!promise.isAwaited || (at >= this.#earlier && !this.#hasOverlapped)),
-    );
-    if (request === undefined) return null;
-    const fix = 'put await before it, and use for...of or Promise.all instead of forEach';
-    return { error: new Mistake(`${labelOf(request)} is not awaited: ${fix}`) };
+    this.#ended.splice(low, 0, { request, order });
   }
 }
 
-function faultIn(name: unknown, details: Details, reserved: readonly unknown[]): string | null {
-  if (typeof name !== 'string' || name === '' || name.length > NAME_MAX)
-    return `needs a name of 1 to ${NAME_MAX} characters as its first argument`;
-  switch (details.kind) {
-    case undefined:
-      if (typeof details.action === 'function') return faultInOptions(details.options, STEP_OPTIONS);
-      return 'needs a function as its second argument: write () => work(), not work()';
-    case 'waitFor':
-      if (!reserved.includes(name)) return faultInOptions(details.options, WAIT_OPTIONS);
-      return 'would wait forever, because that type is startOn or cancelOn: use another type';
-    case 'sleep':
-      return details.ms === undefined ? 'needs a number of milliseconds' : faultInNumbers(details);
-    case 'emit':
-      if (details.topic && typeof details.event?.type === 'string') return null;
-      return 'needs a topic and an event with a type: write emit(name, topic, { type, data })';
-  }
-}
-
-/** A misspelled option would otherwise show only in production, as a missing undo or a wait without end. */
-export function faultInOptions(options: unknown, known: readonly string[]): string | null {
-  if (typeof options !== 'object' || options === null) return 'needs an object for its options, as in { timeoutMs }';
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown !== undefined) return `has no option ${JSON.stringify(unknown)}: use ${known.join(', ')}`;
-  if ('undo' in options && options.undo !== undefined && typeof options.undo !== 'function')
-    return 'needs a function for undo: write () => work(), not work()';
-  return faultInNumbers(options);
-}
-
-/** A negative duration is over at once, so a deadline that has passed needs no special case. */
-export function faultInNumbers(options: object): string | null {
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || !NUMBERS.includes(name)) continue;
-    if (name === 'attempts' && !(value >= 1)) return `needs at least 1 for attempts, found ${value}`;
-    if (typeof value !== 'number' || (name !== 'attempts' && !(Math.abs(value) <= DURATION_MAX_MS)))
-      return `needs a finite number for ${name}, found ${typeof value === 'number' ? value : `a ${typeof value}`}`;
-  }
-  return null;
+function hasOutcome(record: StoredStep | undefined): record is StoredStep & { readonly status: 'done' | 'failed' } {
+  return record?.status === 'done' || record?.status === 'failed';
 }

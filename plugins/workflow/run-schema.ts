@@ -1,14 +1,14 @@
 /** Checks that a key's state is a run that the handler can continue, because `setState` or another handler may have written it. */
 
 import type { StandardSchema } from '../../core/hooks/index.ts';
-import { propertiesOf } from './run-state.ts';
+import { propertiesOf } from './errors.ts';
 
 interface Issue {
   readonly path: readonly PropertyKey[];
   readonly message: string;
 }
 
-/** Unlike `fields`, a check copies nothing: it runs twice for each commit, on all the steps. */
+/** Unlike `fields`, a check copies nothing: it runs twice for each commit. */
 type Check = (value: unknown) => Issue | null;
 
 const is =
@@ -44,6 +44,7 @@ function list(check: Check): Check {
 const isString = (value: unknown): boolean => typeof value === 'string';
 const text = is('a string', isString);
 const time = is('milliseconds since 1970', Number.isFinite);
+const count = is('a count', (value) => Number.isInteger(value) && Number(value) >= 0);
 const event = object({ type: text });
 
 const anyRun = object({
@@ -51,6 +52,11 @@ const anyRun = object({
   status: oneOf('not-started', 'running', 'done', 'failed', 'cancelled'),
   undoing: optional(oneOf('failed', 'cancelled')),
   callers: list(text),
+});
+const head = object({ token: text, order: count, bytes: count });
+const lists = object({
+  stepsLeftOut: optional(count),
+  earlyLeftOut: optional(count),
   early: list(object({ atMs: time, event })),
   steps: list(
     object({
@@ -63,13 +69,18 @@ const anyRun = object({
 });
 const runningRun = object({ id: text, event });
 
+/** Checks a `WorkflowRun`. */
+export function issueInRun(run: unknown): Issue | null {
+  return anyRun(run) ?? lists(run) ?? (propertiesOf(run).status === 'running' ? runningRun(run) : null);
+}
+
+/** Up to data format 6, the state was the whole run. */
 export const RUN_SCHEMA: StandardSchema = {
   '~standard': {
     version: 1,
     vendor: 'threadkeeper',
     validate(value) {
-      const run = propertiesOf(value);
-      const issue = anyRun(run) ?? (run.status === 'running' ? runningRun(run) : null);
+      const issue = propertiesOf(value).steps === undefined ? (anyRun(value) ?? head(value)) : issueInRun(value);
       return issue === null ? { value } : { issues: [issue] };
     },
   },

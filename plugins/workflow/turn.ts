@@ -1,406 +1,291 @@
 /**
- * One call of the handler for a run: it replays `run`, and takes it as far as one commit allows.
+ * One call of the handler for a run. The handler records what has happened, and `proceed` takes the run as far as one commit allows:
  *
- * A step is first stored as pending, and runs from the timer that this commit sets. So each result is committed before a later step
- * starts, and a step that may have run is always on record. Time moves only with timers, which the runtime orders with the key's events:
- * an approval that waits in a backlog still beats its timeout.
+ *     advance ─┬─ run returns ─────────────▶ wait for running steps ──────────▶ done
+ *        ▲     └─ run throws, or a cancel ─▶ wait for running steps ─▶ undo ──▶ failed, cancelled
+ *        └─────────────────────────────── reset steps ◀── retryRun ─────────────┘
  *
- * A turn runs steps or emits, never both. The runtime may refuse an event, and a result in the same commit would be lost with it.
+ * Each phase stops when the commit is full, and a timer continues it. A run that cannot continue is stuck: it waits for a redrive.
  */
 
-import {
-  type Clock,
-  type CloudEvent,
-  type EventInit,
-  NonRetryableError,
-  type StandardSchema,
-  type TopicRef,
-} from '../../core/hooks/index.ts';
-import { attempt, type Firing, failureText } from './attempts.ts';
-import { StepError, type StepRetry } from './context.ts';
-import { idOf, Mistake, type Outcome, type Replay, type Request, type StepRequest } from './replay.ts';
-import {
-  asStored,
-  endStep,
-  GROWTH,
-  labelOf,
-  messageOf,
-  propertiesOf,
-  Room,
-  type StepRecord,
-  stepsToUndo,
-  TOO_LARGE,
-  type WorkflowRun,
-} from './run-state.ts';
+import { type LaterReply, RequestError, type Timer, type TimerSetting, traceOf } from '../../core/hooks/index.ts';
+import type { CachedRun, RunningAttempt } from './cache.ts';
+import { StepError } from './context.ts';
+import { messageOf, propertiesOf, UnsupportedError, UsageError } from './errors.ts';
+import type { Replay, Request } from './replay.ts';
+import { beginRetry, resetSteps } from './retry.ts';
+import { RUN_MAX, type Run, type StoredEvent, type StoredStep } from './run.ts';
+import { idOf, labelOf } from './run-state.ts';
+import { cancelChild } from './send.ts';
+import { undoNext } from './undo.ts';
+import { asStored, check } from './values.ts';
+import { endNextWait } from './waits.ts';
 
-export interface TurnServices {
-  readonly clock: Clock;
-  readonly retry: StepRetry;
-  /** @param kind  repeated warnings of one kind are logged only now and then */
-  warn(kind: string, text: string, error?: unknown): void;
-}
-
-interface Suspended {
-  readonly wakeAtMs: number;
-}
-
-/** How many steps without a result a replay may skip on its way to an undo. */
-const SKIPS_MAX = 1000;
-
-/** @returns the schema's output, or a NonRetryableError */
-export async function check(schema: StandardSchema | undefined, value: unknown, what: string): Promise<Outcome> {
-  const checked = schema === undefined ? { value } : await schema['~standard'].validate(value);
-  if (checked.issues === undefined) return { value: checked.value };
-  const issues = checked.issues.slice(0, 10).map(({ path = [], message }) => {
-    const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
-    return names.length === 0 ? message : `${names.join('.')}: ${message}`;
-  });
-  return { error: new NonRetryableError(`${what} does not match its schema: ${issues.join('; ')}`) };
-}
+/** The runtime's limit, in characters. */
+const REPLY_MAX = 256 * 1024;
+const NAMED_MAX = 5;
 
 export class Turn {
-  readonly events: { readonly topic: TopicRef; readonly event: EventInit; readonly idFrom: string }[] = [];
-  readonly room: Room;
-  /** Whether a step or an undo was attempted, or was blamed for the runtime's failure. */
-  hasAttempted = false;
-  /** Whether an emit was blamed for the runtime's failure. */
-  hasBlamedEmit = false;
-  readonly #run: WorkflowRun;
-  readonly #replay: Replay;
-  readonly #services: TurnServices;
-  /** By id. `order` ranks those that have ended. */
-  readonly #records = new Map<string, { readonly record: StepRecord; order: number }>();
-  #order = 0;
-  /** How many of the replay's requests were looked through for emits. */
-  #seen = 0;
-  /** The last request that the search for an undo has resolved without a result. */
-  #skipped: Request | undefined;
+  readonly cached: CachedRun;
+  readonly run: Run;
+  readonly replies: LaterReply[] = [];
+  readonly timers: Record<string, TimerSetting | null> = {};
+  /** Its data is the time that it was set for. So firing it early ends the wait that it belongs to, and no other. */
+  timer: Timer | undefined;
+  event: StoredEvent | undefined;
+  readonly #running: () => Iterable<RunningAttempt>;
+  #wakeAtMs = Infinity;
 
-  constructor(run: WorkflowRun, replay: Replay, services: TurnServices) {
-    this.#run = run;
-    this.#replay = replay;
-    this.#services = services;
-    this.room = new Room(run);
-    for (const record of run.steps) this.#records.set(idOf(record), { record, order: this.#order++ });
+  constructor(cached: CachedRun, running: () => Iterable<RunningAttempt>) {
+    this.cached = cached;
+    this.run = cached.run;
+    this.#running = running;
   }
 
-  /**
-   * @param cause  the timer, or the event that has just joined the early ones
-   * @returns how `run` has ended, or when it continues: Infinity if only an event can continue it
-   */
-  async advance(cause: Firing | { readonly event: CloudEvent }): Promise<Outcome | Suspended> {
-    const replay = this.#replay;
-    for (;;) {
-      await replay.rest();
-      const ofEmit =
-        this.#seen < replay.requests.length ? await this.#emit('event' in cause ? undefined : cause.failure) : null;
-      const outcome = ofEmit ?? replay.outcome;
-      if (outcome !== null) return outcome;
-      if (await this.#settleEarliest()) continue;
-      if (await this.#takeEarlyEvent('event' in cause ? cause.event : null)) continue;
-      if ('event' in cause) return this.#suspend();
-      if (this.#endWait(cause)) continue;
-      // The next turn continues from here, so the same steps run side by side.
-      if (this.events.length > 0 && this.#due(cause).length > 0) return { wakeAtMs: cause.timer.atMs };
-      if (!(await this.#runSteps(cause))) return this.#suspend();
+  result() {
+    const { run, timers, replies } = this;
+    const labels = run.labels(this.cached.toUndo?.at(-1));
+    const trace = (run.start && traceOf(run.start.event)) ?? undefined;
+    return Object.assign(run.takeChanges(), { labels, timers, trace }, replies.length > 0 && { replies });
+  }
+
+  async proceed(): Promise<void> {
+    const { run } = this;
+    const { head } = run;
+    // Setting the timer again would void its dead letter.
+    if (head.stuck?.hasLetter) return;
+    this.timers.forget = null;
+    if (head.retry !== 'resetting' || resetSteps(run)) {
+      if (!head.stuck && !head.undoing && !run.result) await this.#advance();
+      if (!head.stuck && (head.undoing || run.result)) await this.#finish();
+    }
+    const atMs = run.isFull || head.stuck || head.retry === 'resetting' ? run.nowMs : this.#wakeAtMs;
+    if (head.status !== 'running' || atMs === Infinity) this.timers.continue = null;
+    else this.timers.continue = { at: atMs, data: atMs };
+  }
+
+  cancel(): void {
+    const { head } = this.run;
+    head.undoing = 'cancelled';
+    head.error = `the run was cancelled by event ${JSON.stringify(this.cached.services.workflow.cancelOn)}`;
+    if (!head.stuck && this.run.pending.size > 0) head.isCancelling = true;
+    delete head.stuck;
+  }
+
+  abortOnCancel(): void {
+    for (const { step } of this.#running()) {
+      const record = this.run.steps.get(step);
+      if (record?.abortOnCancel && record.task !== undefined) this.#stopAfter(record, 0);
     }
   }
 
-  /** Attempts the undo that is next. */
-  async undo(firing: Firing): Promise<void> {
-    const record = stepsToUndo(this.#run).at(-1);
-    const undo = record?.undo;
-    if (record === undefined || undo === undefined) return;
-    const { clock, retry, warn } = this.#services;
-    const options = (await this.#findStep(record))?.options;
-    this.hasAttempted = true;
-    if (options?.undo === undefined)
-      return void Object.assign(undo, { status: 'failed', error: this.#whyNoUndo(record) });
-    const stepId = `${this.#run.id}:${idOf(record)}`;
-    const id = `${this.#run.id}:undo:${record.nth ?? 1}:${record.name}`;
-    this.#replay.running = `the undo of ${labelOf(record)}`;
-    const attempted = await attempt(
-      {
-        id,
-        record: undo,
-        retry: { ...retry, ...options },
-        action: (call) => options.undo?.(asStored(record.result), Object.assign(call, { stepId })),
-      },
-      firing,
-      clock,
-    );
-    if (attempted.type === 'done') record.undo = { status: 'done', attempts: undo.attempts, endedAtMs: clock.now() };
-    else {
-      undo.error = messageOf(attempted.error);
-      if (attempted.type === 'failed') undo.status = 'failed';
-      else warn(`undo ${record.name}`, failureText(this.#replay.running, attempted), attempted.error);
-    }
+  retry(): void {
+    beginRetry(this.run);
+    Object.assign(this.cached, { replay: null, toUndo: null });
+    this.timers.retry = null;
   }
 
-  /** Before a cancel: notes the undos that a deploy has added since the last replay. */
-  async noteUndos(): Promise<void> {
-    const last = this.#run.steps.findLast(({ kind }) => kind === undefined);
-    if (last !== undefined) await this.#findStep(last);
-    for (const request of this.#replay.requests) this.#noteUndo(request);
+  /** Gives all callers the run's result or error. */
+  answer(): void {
+    const { head, result } = this.run;
+    const callers = head.callers.splice(0);
+    if (callers.length === 0) return;
+    const reply = result?.value;
+    const isTooLarge = (JSON.stringify(reply)?.length ?? 0) > REPLY_MAX;
+    if (head.status === 'done' && !isTooLarge) return void this.replies.push(...callers.map((to) => ({ to, reply })));
+    const message = isTooLarge
+      ? `the run is done, but a reply holds at most ${REPLY_MAX} characters: read its result with stateOf`
+      : [head.error, head.stuck && stuckText(head.stuck)].filter(Boolean).join('; then ');
+    const error = new RequestError(head.status === 'cancelled' ? 'cancelled' : 'failed', message);
+    this.replies.push(...callers.map((to) => ({ to, error })));
   }
 
-  #noteUndo(request: Request): void {
-    if (request.kind !== undefined || request.options.undo === undefined || this.#run.undoing) return;
-    const record = this.#records.get(request.id)?.record;
-    if (record !== undefined && !record.hasUndo && this.room.take(undefined, GROWTH.undo)) record.hasUndo = true;
-  }
-
-  /** Replays without running a step. Those that a deploy has put in the way resolve with `undefined`. */
-  async #findStep(step: StepRecord): Promise<StepRequest | undefined> {
-    const replay = this.#replay;
-    const id = idOf(step);
-    const { steps, error = '' } = this.#run;
-    // If such a step has failed the run, its error would end this replay too.
-    const fatal = steps
-      .slice(steps.indexOf(step) + 1)
-      .find((later) => later.status === 'failed' && error.includes(`${labelOf(later)} failed`));
-    for (let skips = 0; skips < SKIPS_MAX; ) {
-      await replay.rest();
-      const found = replay.requests.slice(this.#seen).find((request) => request.id === id);
-      this.#seen = replay.requests.length;
-      if (found !== undefined && found.kind === undefined) {
-        // Its undo may use variables that `run` assigns later.
-        while (await this.#settleEarliest()) await replay.rest();
-        return found;
+  /** Gives `run` everything that it can have now, and starts what it then waits for. */
+  async #advance(): Promise<void> {
+    const { run } = this;
+    const replay = await this.cached.replayed();
+    const isDue = (record: StoredStep) => !run.isUncommitted(record) && this.#hasFired(record.dueAtMs ?? Infinity);
+    do {
+      while (replay.outcome === null && (await replay.settleNext()));
+      if (replay.outcome === null && replay.open.size === 0) {
+        const fix = 'move it into a step, because run is called again from the top';
+        replay.refuse(new UsageError(`run awaits something other than step, sleep or waitFor: ${fix}`));
       }
-      if (await this.#settleEarliest(fatal)) continue;
-      const open = [...replay.open.values()];
-      const skipped = open.find((request) => !this.#records.has(request.id)) ?? open[0];
-      if (skipped === undefined) break;
-      replay.settle(skipped, { value: undefined });
-      this.#skipped = skipped;
-      skips += 1;
+      if (replay.outcome === null && replay.misuse === null) await this.#record(replay, replay.unrecorded);
+      if (replay.outcome !== null || replay.misuse !== null) return await this.#conclude(replay);
+    } while (!run.isFull && (await endNextWait(replay, isDue, this.event)));
+    for (const request of replay.unstarted) {
+      const { record } = request;
+      if (record === undefined || !run.hasRoomForTask) break;
+      if (!this.#isDue(record.dueAtMs ?? 0)) continue;
+      request.start?.(run, record);
+      replay.update(request);
     }
-    return undefined;
+    for (const { record } of replay.waiting) this.#wakeAtMs = Math.min(this.#wakeAtMs, record?.dueAtMs ?? Infinity);
   }
 
-  #whyNoUndo(step: StepRecord): string {
-    const { outcome } = this.#replay;
-    const missing = 'run no longer reaches this step with an undo';
-    if (outcome === null || 'value' in outcome || this.#hasPassed(step)) return `${missing}: deploy it again`;
-    const skipped = this.#skipped === undefined ? '' : `${labelOf(this.#skipped)} resolved with undefined, and `;
-    return `${missing} (${skipped}run threw: ${messageOf(outcome.error)}): deploy a run that reaches it`;
-  }
-
-  /** Whether the replay has reached this step, or all the others and so its position. What `run` throws then has not hidden the undo. */
-  #hasPassed(step: StepRecord): boolean {
-    const { steps } = this.#run;
-    const reached = new Set(this.#replay.requests.map(({ id }) => id));
-    if (reached.has(idOf(step))) return true;
-    const hasSuccessor = step.status === 'done' && step !== steps.at(-1);
-    return hasSuccessor && steps.every((other) => other === step || reached.has(idOf(other)));
-  }
-
-  /** Of the requests that have a result, settles the one that ended first. */
-  async #settleEarliest(except?: StepRecord): Promise<boolean> {
-    let earliest: { request: Request; record: StepRecord; order: number } | undefined;
-    for (const request of this.#replay.open.values()) {
-      const found = this.#records.get(request.id);
-      if ((found?.record.status !== 'done' && found?.record.status !== 'failed') || found.record === except) continue;
-      if (earliest === undefined || found.order < earliest.order) earliest = { request, ...found };
+  /** @returns false if the commit is full before all have their records */
+  async #record(replay: Replay, requests: Iterable<Request>): Promise<boolean> {
+    const { run } = this;
+    try {
+      for (const request of requests) {
+        if (run.isFull) return false;
+        if (request.record === undefined && (run.steps.size >= RUN_MAX.steps || run.head.bytes > RUN_MAX.bytes)) {
+          const limit = `a run holds at most ${RUN_MAX.steps} steps and ${RUN_MAX.bytes} bytes`;
+          throw new UnsupportedError(`${labelOf(request)} does not fit, because ${limit}: split the work with call`);
+        }
+        await request.begin(run);
+        replay.update(request);
+      }
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      replay.refuse(error);
     }
-    if (earliest === undefined) return false;
-    const { request, record } = earliest;
-    this.#noteUndo(request);
-    this.#replay.settle(request, await outcomeOf(request, record));
     return true;
   }
 
-  /** Gives the oldest early event that `run` waits for to its `waitFor`. @throws if the current event does not match the schema */
-  async #takeEarlyEvent(current: CloudEvent | null): Promise<boolean> {
-    const run = this.#run;
-    for (const early of run.early) {
-      const { event } = early;
-      const request = this.#replay.open.get(idOf({ kind: 'waitFor', name: event.type }));
-      if (request?.kind !== 'waitFor') continue;
-      run.early = run.early.filter((other) => other !== early);
-      const checked = await check(request.options.schema, event.data, `event ${JSON.stringify(event.id)}`);
-      if ('error' in checked) {
-        if (event === current) throw checked.error;
-        this.#services.warn('schema', `${labelOf(request)} drops an early event: ${messageOf(checked.error)}`);
-        continue;
-      }
-      const record = this.#recordOf(request);
-      if (record !== null) this.#end(Object.assign(record, { result: event }), 'done');
+  #emitRest(replay: Replay): Promise<boolean> {
+    return this.#record(
+      replay,
+      [...replay.unrecorded].filter(({ kind }) => kind === 'emit'),
+    );
+  }
+
+  /** `run` has returned or thrown, or has misused its context. */
+  async #conclude(replay: Replay): Promise<void> {
+    const { head } = this.run;
+    const { outcome } = replay;
+    const errorOf = (): unknown => replay.misuse ?? propertiesOf(outcome).error;
+    const returned = outcome !== null && 'value' in outcome ? outcome : null;
+    if (returned !== null) head.hasReturned = true;
+    else if (replay.isBehind && !(errorOf() instanceof StepError))
+      return this.#getStuck(errorOf(), 'run has failed at a point that it had already passed');
+    if (!(await this.#emitRest(replay))) return;
+    if (returned !== null && replay.misuse === null) return await this.#onReturn(replay, returned.value);
+    const error = errorOf();
+    if (head.hasReturned || error instanceof UnsupportedError) return this.#getStuck(error);
+    head.undoing = 'failed';
+    head.error = messageOf(error);
+    if (propertiesOf(error).retryable === false && !(error instanceof UsageError)) head.isExpected = true;
+    replay.services.warn('failed', `the run has failed: ${head.error}`, error);
+  }
+
+  async #onReturn(replay: Replay, returned: unknown): Promise<void> {
+    const { workflow, warn } = replay.services;
+    const what = 'the result of run';
+    try {
+      const value = asStored(returned, what, (found) => warn('Buffer', `${what} has ${found}`));
+      const checked = await check(workflow.reply, value, what);
+      if ('error' in checked) throw checked.error;
+      this.run.setResult({ value });
+    } catch (error) {
+      return this.#getStuck(error);
+    }
+    const isForgotten = (request: Request) =>
+      request.kind !== 'emit' && (replay.open.has(request) || !request.use.isAwaited);
+    this.#reportForgotten(replay, [...replay.requests.values()].filter(isForgotten));
+  }
+
+  #reportForgotten({ services, unrecorded }: Replay, requests: readonly Request[]): void {
+    const names = requests.filter(({ kind, use }) => kind !== 'waitFor' && !use.hasLost).map(labelOf);
+    unrecorded.clear();
+    if (names.length === 0) return;
+    const named =
+      names.slice(0, NAMED_MAX).join(', ') + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '');
+    const fix = 'Unless it has lost a race, put await before it, and use for...of or map instead of forEach';
+    const text = `${named} ${names.length > 1 ? 'are' : 'is'} not awaited: run has returned, and what has not started is left out`;
+    services.warn(`await ${names[0]}`, `${text}. ${fix}`);
+  }
+
+  /** @param deployFault  says why a deploy is at fault. Callers then keep waiting, as a parent always does: an error would undo it */
+  #getStuck(error: unknown, deployFault?: string): void {
+    const { head, start } = this.run;
+    const rejectsCallers = deployFault === undefined && start?.event.workflowcall === undefined;
+    head.stuck = { error: [deployFault, messageOf(error)].filter(Boolean).join(': '), rejectsCallers };
+    this.cached.services.warn('stuck', stuckText(head.stuck), error);
+  }
+
+  async #finish(): Promise<void> {
+    const { run, cached } = this;
+    const { head } = run;
+    if ((head.isCancelling || run.result) && !(await this.#passOnResults())) return;
+    if (!this.#stopSteps()) return;
+    delete head.isCancelling;
+    if (head.undoing && (await undoNext(cached, (atMs) => this.#isDue(atMs))) !== undefined) return;
+    if (head.undoing && head.retry === 'requested') return this.retry();
+    Object.assign(head, { status: head.undoing ?? 'done', undoing: undefined, endedAtMs: run.nowMs });
+    this.timers.forget = { afterMs: cached.services.workflow.keepMs };
+    this.answer();
+  }
+
+  /**
+   * The steps that an ending run waits for still continue `run`, but nothing new starts. A cancel thus lets the emits after a step
+   * through, and is too late if that was the last step.
+   * @returns whether the run can continue to end
+   */
+  async #passOnResults(): Promise<boolean> {
+    const { run } = this;
+    const replay = await this.cached.replayed();
+    while ((replay.outcome === null || run.result) && (await replay.settleNext()));
+    if (run.result) {
+      this.#reportForgotten(
+        replay,
+        [...replay.unrecorded].filter(({ record }) => record === undefined),
+      );
       return true;
     }
+    // New code that returns early, or emits, does not overrule the cancel.
+    if (replay.isRepeating) return await this.#record(replay, [...replay.unrecorded].filter(isPendingEmit));
+    if (replay.outcome === null || 'error' in replay.outcome) return await this.#emitRest(replay);
+    Object.assign(run.head, { undoing: undefined, error: undefined, isCancelling: undefined });
+    replay.services.warn('late cancel', 'its cancel is ignored: run has returned after the step that was running');
+    await this.#conclude(replay);
+    return run.result !== undefined;
+  }
+
+  /** Lets running attempts finish, and abandons everything else. @returns true once nothing is left */
+  #stopSteps(): boolean {
+    const { run } = this;
+    const running = new Map(Array.from(this.#running(), ({ step, attempt }) => [step, attempt]));
+    for (const record of run.pending) {
+      if (run.isFull) return false;
+      if (record.kind === undefined && record.task !== undefined) {
+        if (record.lastAttempt === undefined) this.#stopAfter(record, running.get(idOf(record)) ?? 0);
+      } else if (run.isUncommitted(record)) run.remove(record);
+      else {
+        run.abortTask(record);
+        run.end(record, 'abandoned');
+        if (run.head.undoing) cancelChild(run, record);
+      }
+    }
+    if (run.pending.size > 0) return false;
+    if (!run.head.undoing || this.cached.toUndo !== null) return true;
+    for (const record of run.steps.values()) if (!run.isFull) cancelChild(run, record);
+    return !run.isFull;
+  }
+
+  #stopAfter(record: StoredStep, lastAttempt: number): void {
+    this.run.save(Object.assign(record, { lastAttempt }));
+    if (lastAttempt === 0) this.run.abortTask(record);
+  }
+
+  #hasFired(atMs: number): boolean {
+    return this.timer !== undefined && (atMs <= this.timer.atMs || atMs === this.timer.data);
+  }
+
+  /** For a backoff without a task, as after an upgrade. If it is not due, the run wakes for it. */
+  #isDue(atMs: number): boolean {
+    if (atMs <= this.run.nowMs || this.#hasFired(atMs)) return true;
+    this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs);
     return false;
   }
-
-  /** Ends the earliest sleep or wait whose time has come. */
-  #endWait(firing: Firing): boolean {
-    const [due] = this.#due(firing).filter(({ request }) => request.kind !== undefined);
-    if (due !== undefined) this.#end(due.record, 'done');
-    return due !== undefined;
-  }
-
-  /** Runs the steps that are due, side by side, once in a turn. */
-  async #runSteps(firing: Firing): Promise<boolean> {
-    if (this.hasAttempted) return false;
-    const due = this.#due(firing).flatMap(({ request, record }) =>
-      request.kind === undefined ? { request, record } : [],
-    );
-    const [first] = due;
-    if (first === undefined) return false;
-    this.hasAttempted = true;
-    this.#replay.running = `${labelOf(first.record)}${due.length > 1 ? ' or a step beside it' : ''}`;
-    await Promise.all(due.map(({ request, record }) => this.#runStep(request, record, firing)));
-    this.#replay.running = null;
-    return true;
-  }
-
-  async #runStep({ id, action, options }: StepRequest, record: StepRecord, firing: Firing): Promise<void> {
-    const { clock, retry, warn } = this.#services;
-    if (options.undo !== undefined) record.hasUndo = true;
-    const attempted = await attempt(
-      {
-        id: `${this.#run.id}:${id}`,
-        record,
-        retry: { ...retry, ...options },
-        action: async (call) => this.storable(await action(call), 'its result'),
-      },
-      firing,
-      clock,
-    );
-    if (attempted.type === 'done') return this.#end(Object.assign(record, { result: attempted.value }), 'done');
-    if (attempted.isUncertain) record.isUncertain = true;
-    const { code } = propertiesOf(attempted.error);
-    const failure = { error: messageOf(attempted.error), code: typeof code === 'string' ? code : undefined };
-    Object.assign(record, this.room.take(failure) ? failure : { error: '…' });
-    warn(`step ${record.name}`, failureText(labelOf(record), attempted), attempted.error);
-    if (attempted.type === 'failed') this.#end(record, 'failed');
-  }
-
-  /** Takes room for the value. @returns it as a replay will find it @throws Mistake */
-  storable(value: unknown, what: string): unknown {
-    const stored = jsonOf(value, what, 'return plain data, or nothing');
-    if ('error' in stored) throw stored.error;
-    if (this.room.take(stored.value)) return stored.value;
-    throw new Mistake(`${what} is too large, because ${TOO_LARGE}: store it elsewhere, and return its address`);
-  }
-
-  #due({ timer }: Firing): { readonly request: Request; readonly record: StepRecord }[] {
-    const due = [...this.#replay.open.values()].flatMap((request) => {
-      const record = this.#records.get(request.id)?.record;
-      if (record?.dueAtMs === undefined) return [];
-      const atMs = record.dueAtMs;
-      return atMs <= timer.atMs || atMs === timer.data ? { request, record, atMs } : [];
-    });
-    return due.sort((a, b) => a.atMs - b.atMs);
-  }
-
-  /**
-   * Collects the events that no earlier turn has emitted.
-   * @param failure  why the runtime has given up on this turn
-   * @returns the run's failure, if an event is invalid; when to continue, if an emit stays pending
-   */
-  async #emit(failure: string | undefined): Promise<Outcome | Suspended | null> {
-    const requests = this.#replay.requests.slice(this.#seen);
-    this.#seen += requests.length;
-    let suspended: Suspended | null = null;
-    for (const request of requests) {
-      if (request.kind !== 'emit' || this.#records.get(request.id)?.record.status === 'done') continue;
-      const { topic, event } = request;
-      const data = jsonOf(event.data, `the data of ${labelOf(request)}`, 'convert it first');
-      if ('error' in data) return suspended ?? data;
-      if (typeof topic !== 'string') {
-        const checked = await check(topic.schema, data.value, `the event of ${labelOf(request)}`);
-        if ('error' in checked) return suspended ?? checked;
-      }
-      const record = this.#recordOf(request);
-      if (record === null) return suspended ?? tooManySteps(request);
-      if (this.hasAttempted || failure !== undefined) {
-        suspended = { wakeAtMs: this.#services.clock.now() };
-        if (!this.hasAttempted) this.#blameEmit(record, topic, failure);
-        continue;
-      }
-      this.#end(record, 'done');
-      this.events.push({ topic, event, idFrom: `${this.#run.id}:${request.id}` });
-    }
-    return suspended;
-  }
-
-  #blameEmit(record: StepRecord, topic: TopicRef, failure: string | undefined): void {
-    Object.assign(record, { error: this.room.take(failure) ? failure : '…', dueAtMs: undefined });
-    this.hasBlamedEmit = true;
-    const what = `${labelOf(record)} to topic ${typeof topic === 'string' ? topic : topic.name}`;
-    const text = `${what} is not committed: ${failure}. The run continues when you redrive its dead letter`;
-    this.#services.warn(`emit ${record.name}`, text);
-  }
-
-  /** Stores what `run` waits for. */
-  #suspend(): Outcome | Suspended {
-    const open = [...this.#replay.open.values()];
-    if (open.length === 0) {
-      const fix = 'move it into a step, because run is called again from the top';
-      return { error: new Mistake(`run awaits something other than step, sleep or waitFor: ${fix}`) };
-    }
-    const { steps } = this.#run;
-    const count = steps.length;
-    let wakeAtMs = Number.POSITIVE_INFINITY;
-    for (const request of open) {
-      const record = this.#recordOf(request);
-      if (record === null) {
-        // The new ones were never committed, so they need no undo.
-        steps.length = count;
-        return tooManySteps(request);
-      }
-      wakeAtMs = Math.min(wakeAtMs, record.dueAtMs ?? wakeAtMs);
-    }
-    return { wakeAtMs };
-  }
-
-  /** Creates the record if it is new. @returns null, and ends the replay, if there is no room */
-  #recordOf(request: Request): StepRecord | null {
-    const known = this.#records.get(request.id)?.record;
-    if (known !== undefined) return known;
-    const { kind, name, nth } = request;
-    const startedAtMs = this.#services.clock.now();
-    const record: StepRecord = { kind, name, nth, status: 'pending', startedAtMs };
-    const afterMs = request.kind === 'sleep' ? request.ms : request.kind === 'waitFor' ? request.options.timeoutMs : 0;
-    if (afterMs !== undefined) record.dueAtMs = Math.ceil(startedAtMs + Math.max(0, afterMs));
-    if (request.kind === undefined && request.options.undo !== undefined) record.hasUndo = true;
-    if (!this.room.take(record, GROWTH.pending + (record.hasUndo ? GROWTH.undo : 0))) {
-      this.#replay.end(tooManySteps(request));
-      return null;
-    }
-    this.#run.steps.push(record);
-    this.#records.set(request.id, { record, order: Number.POSITIVE_INFINITY });
-    return record;
-  }
-
-  #end(record: StepRecord, status: 'done' | 'failed'): void {
-    endStep(this.#run, record, status, this.#services.clock.now());
-    this.#records.set(idOf(record), { record, order: this.#order++ });
-  }
 }
 
-function jsonOf(value: unknown, what: string, fix: string): Outcome {
-  try {
-    return { value: asStored(value) };
-  } catch (error) {
-    return { error: new Mistake(`${what} is not JSON (${propertiesOf(error).message}): ${fix}`) };
-  }
+/** Data format 6 has committed an emit in the turn after its step. */
+function isPendingEmit({ kind, record }: Request): boolean {
+  return kind === 'emit' && record?.dueAtMs !== undefined;
 }
 
-function tooManySteps(request: Request): Outcome {
-  return {
-    error: new Mistake(`${labelOf(request)} does not fit, because ${TOO_LARGE}: continue in a run with another key`),
-  };
-}
-
-/** `run` gets a copy, so that what it changes is not stored. */
-async function outcomeOf(request: Request, { status, name, error, code, result }: StepRecord): Promise<Outcome> {
-  if (status === 'failed')
-    return { error: new StepError(`${labelOf(request)} failed: ${error}`, { step: name, code }) };
-  const value = typeof result === 'object' ? JSON.parse(JSON.stringify(result)) : result;
-  if (request.kind !== 'waitFor' || value === undefined || request.options.schema === undefined) return { value };
-  const checked = await check(request.options.schema, value.data, `the stored event of ${labelOf(request)}`);
-  if ('error' in checked) throw checked.error;
-  return { value: { ...value, data: checked.value } };
+export function stuckText({ error }: { readonly error: string }): string {
+  return `${error}. Redrive its dead letter to continue`;
 }

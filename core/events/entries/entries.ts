@@ -7,7 +7,7 @@ import { isRecord } from '../envelope/envelope.ts';
 export const ENTRY_BYTES_MAX = 4_500_000;
 const NAME_CHARS_MAX = 1024;
 /** One result is one transaction. */
-export const CHANGES_MAX = 2000;
+export const CHANGES_MAX = 3000;
 const RESULT_BYTES_MAX = 16_000_000;
 
 /** One of a key's entries. */

@@ -3,8 +3,11 @@
 import { isRecord } from '../envelope/envelope.ts';
 import type { Labels } from '../labels/labels.ts';
 import type { KeyChange, KeyRecord } from '../state/key-record.ts';
+import type { KeyStore } from '../state/key-store.ts';
+import type { StoreRecord } from '../state/record-format.ts';
+import { isTaskNote, namesIn, refRange, taskIn } from '../tasks/task-record.ts';
 import type { EntriesOptions, Entry } from './entries.ts';
-import type { StoredEntries } from './stored-entries.ts';
+import { keyOfEntryRecord, type StoredEntries } from './stored-entries.ts';
 
 /** A key as a view reads it. Use it only during the call, and don't catch what `entries` throws. */
 export interface ViewedKey {
@@ -17,6 +20,20 @@ export interface ViewedKey {
     get<Value = unknown>(name: string): Value | undefined;
     list<Value = unknown>(options?: EntriesOptions): Entry<Value>[];
   };
+  /** The key's committed task of this name, until `onTask` has handled it. */
+  task(name: string): ViewedTask | undefined;
+}
+
+/** The attempts of a task. Times are in milliseconds since 1970. */
+export interface ViewedTask {
+  /** The number of its current or next attempt. */
+  readonly attempt: number;
+  /** The message of its last failure. */
+  readonly lastFailure: string | undefined;
+  /** When its backoff ends; 0 if it had none. */
+  readonly dueAtMs: number;
+  /** Set while it throws `UnavailableError`. */
+  readonly unavailableSinceMs: number | undefined;
 }
 
 /** Translates between what a handler stores and what programs see. Both methods are synchronous, and run on the main thread. */
@@ -33,7 +50,24 @@ export interface StateView {
 export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored: StoredEntries): ViewedKey {
   const get = (name: string) => JSON.parse(stored.text(name) ?? 'null') ?? undefined;
   const list = (options: EntriesOptions = {}) => stored.names(options).map((name) => ({ name, value: get(name) }));
-  return { key, state, labels, entries: { get, list } };
+  return { key, state, labels, entries: { get, list }, task: (name) => viewedTask(stored.records, key, name) };
+}
+
+function viewedTask(records: KeyStore, key: string, name: string): ViewedTask | undefined {
+  const [ref] = records.noteNames({ ...refRange(key, name), limit: 1, reverse: true });
+  const task = ref === undefined ? null : taskIn(records.note(ref));
+  if (task === null) return undefined;
+  return {
+    attempt: task.attempt,
+    lastFailure: task.failure,
+    dueAtMs: task.dueMs,
+    unavailableSinceMs: task.outage?.sinceMs,
+  };
+}
+
+/** The key for which a view may show something else after this note; null if there is none. */
+export function viewedKeyOf(record: StoreRecord): string | null {
+  return record.type === 'note' && isTaskNote(record.name) ? namesIn(record.name).key : keyOfEntryRecord(record);
 }
 
 export function shownState(view: StateView, key: ViewedKey): unknown {

@@ -27,7 +27,7 @@ export interface EntryPage<Value> {
 
 /** One key's entries, for one step. */
 export class StoredEntries {
-  readonly #records: KeyStore;
+  readonly records: KeyStore;
   readonly #key: string;
   /** Null while the key has no entry. */
   #generation: number | null;
@@ -42,7 +42,7 @@ export class StoredEntries {
       records.note(keyNoteRange('x', key).from)?.text ??
       records.noteNames({ ...range, limit: 1 })[0]?.slice(range.from.length);
     const clear = uncommitted.findLastIndex(({ texts }) => texts === null);
-    this.#records = records;
+    this.records = records;
     this.#key = key;
     this.#generation = text === undefined ? null : Number.parseInt(text, 10);
     this.#uncommitted = uncommitted.slice(clear + 1);
@@ -53,7 +53,7 @@ export class StoredEntries {
   text(name: string): string | null {
     const changed = this.#uncommitted.findLast(({ texts }) => texts?.has(name));
     if (changed !== undefined || this.#isCleared) return changed?.texts?.get(name) ?? null;
-    return this.#records.note(this.#prefix + name)?.text ?? null;
+    return this.records.note(this.#prefix + name)?.text ?? null;
   }
 
   names({ limit = Infinity, ...options }: EntriesOptions): string[] {
@@ -63,7 +63,7 @@ export class StoredEntries {
       for (const [name, text] of texts ?? []) if (name >= from && name < before) exists.set(name, text !== null);
     const prefix = this.#prefix;
     const range = { from: prefix + from, before: prefix + before, reverse, limit: limit + exists.size };
-    const stored = this.#isCleared ? [] : this.#records.noteNames(range).map((name) => name.slice(prefix.length));
+    const stored = this.#isCleared ? [] : this.records.noteNames(range).map((name) => name.slice(prefix.length));
     if (exists.size === 0) return stored;
     const names = [...new Set([...stored, ...exists.keys()])].filter((name) => exists.get(name) !== false).sort();
     return (reverse ? names.reverse() : names).slice(0, limit);

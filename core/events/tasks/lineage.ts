@@ -3,6 +3,7 @@
  * which waiting tasks start. Its own event has them again, so they pass down a whole chain of work.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import type { Delivery } from '../contracts.ts';
 import { traceOf } from '../envelope/trace-context.ts';
 import { DEFAULT_PRIORITY, priorityIn } from '../tenants/lane.ts';
@@ -28,4 +29,12 @@ export function lineageOf({ offset, event }: Pick<Delivery, 'offset' | 'event'>,
   // A producer cannot move its work to the front.
   const inherited = offset < 0 && event.redriveof === undefined ? event.taskorder : undefined;
   return { ...common, taskorder: typeof inherited === 'string' ? inherited : order };
+}
+
+/** @param given  the `trace` of a result. An invalid one is ignored, as on an event */
+export function withTrace(lineage: Lineage | undefined, given: unknown): Lineage | undefined {
+  const trace = given === undefined ? null : traceOf(propertiesOf(given));
+  if (trace === null || trace.traceparent.length > TRACE_PARENT_MAX) return lineage;
+  const { tracestate: _, ...rest } = lineage ?? {};
+  return { ...rest, ...trace };
 }

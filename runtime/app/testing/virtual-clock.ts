@@ -57,6 +57,8 @@ export type ClockFollower = (ms: number) => Promise<void>;
  * await ensemble.close();
  */
 export class VirtualClock implements Clock {
+  /** Tells plugins that they run in a test. */
+  readonly isVirtual: boolean = true;
   #elapsedMs = 0;
   /** Wall time at an elapsed time of 0. */
   #originMs: number;

@@ -29,7 +29,7 @@ import {
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
 import { isSet, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
-import { lineageOf } from '../../../../core/events/tasks/lineage.ts';
+import { lineageOf, withTrace } from '../../../../core/events/tasks/lineage.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/steps.ts';
@@ -271,7 +271,7 @@ function callWithState(
         record: recordAfter(kept, timer, handling, returned),
         hasOnTimer,
         key,
-        lineage,
+        lineage: declares?.tasks ? withTrace(lineage, propertiesOf(returned).trace) : lineage,
         declares,
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),

@@ -20,8 +20,6 @@ interface RejectionScope {
 }
 
 const OUR_FOLDERS = ['core/', 'runtime/'].map((folder) => new URL(`../../../../${folder}`, import.meta.url).href);
-/** A workflow throws a step's stored failure again in every replay, so its strays would end the host at every start. */
-const WORKFLOW_FOLDER = new URL('../../../../plugins/workflow/', import.meta.url).href;
 
 const watched = new Set<RejectionScope>();
 let isWrapped = false;
@@ -70,7 +68,6 @@ function isTaken(reason: unknown): boolean {
     }
   }
   const [first] = watched;
-  if (first !== undefined && passes(WORKFLOW_FOLDER, '')) return report(first, 'a workflow');
   if (hasHost || first === undefined || OUR_FOLDERS.some((url) => passes(url, ''))) return false;
   return report(first, 'a plugin');
 }

@@ -22,7 +22,7 @@ import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
 import { codeSource, jsonSource, registerConfigured } from './configured-schemas.ts';
 import type { TopicSchemaConfig } from './schema-settings.ts';
-import { plainSchema, RegisteredSchema, type TopicSchema } from './topic-schema.ts';
+import { onlyFor, plainSchema, RegisteredSchema, type TopicSchema } from './topic-schema.ts';
 import { loadStandardSchema, standardSchemaValidator, type Validator, withDatesRevived } from './validator.ts';
 
 export interface SchemasOptions {
@@ -65,7 +65,7 @@ export async function openSchemas(options: SchemasOptions): Promise<ReadonlyMap<
     });
     if (given === undefined || services === null) continue;
     try {
-      opened.set(topic, await openSchema({ topic, config, given, registers }, services));
+      opened.set(topic, onlyFor(config.types, await openSchema({ topic, config, given, registers }, services)));
     } catch (error) {
       if (!(error instanceof RegistryError) && !(isExternal(config) && error instanceof Error)) throw error;
       const isIncompatible = error instanceof RegistryError && error.status === 409;

@@ -5,8 +5,10 @@ import {
   derived,
   type Field,
   flag,
+  list,
   oneOf,
   optional,
+  text,
   textLike,
   type ValuesOf,
 } from '../../../../core/kit/fields.ts';
@@ -28,6 +30,8 @@ export const TOPIC_SCHEMA_SETTINGS = {
       from === 'registry' || (/^https?:\/\//i.test(from) && URL.canParse(from)) ? null : REGISTRY,
     ),
   ),
+  /** The schema applies only to events of these types, such as the one that starts a workflow. Default: all events. */
+  types: derived(checked(list(text()), (types) => (types.length > 0 ? null : 'at least one event type'))),
   /** The subject in the registry. Default: `<topic>-value`. */
   subject: derived(textLike({ expected: 'the name of a subject', pattern: /^\P{Cc}{1,1000}$/u })),
   /** Also accept records with schemas of other subjects, for topics with several record types. Default: `false`. */

@@ -174,6 +174,17 @@ export function plainSchema({ validate, validateRead, earlier, sinceMs, registry
   };
 }
 
+/** Lets events of other types pass unchanged. */
+export function onlyFor(types: readonly string[] | undefined, schema: TopicSchema): TopicSchema {
+  if (types === undefined) return schema;
+  return {
+    encodes: schema.encodes,
+    registry: schema.registry,
+    write: (event) => (types.includes(event.type) ? schema.write(event) : event),
+    read: (event, timeMs) => (types.includes(event.type) ? schema.read(event, timeMs) : event),
+  };
+}
+
 /** Decoded data would be passed on as the frame that it came from, which this topic's schema does not describe. */
 function asJson(event: CloudEvent): CloudEvent {
   if (event.data === undefined || carriedBy(event) === undefined || frameIn(event) === null) return event;

@@ -6,8 +6,8 @@
 
 import type { Observer } from 'rxjs';
 import type { EntriesOptions } from '../../../../core/events/entries/entries.ts';
-import { type StateView, shownState, viewedKey } from '../../../../core/events/entries/state-view.ts';
-import { type EntryPage, keyOfEntryRecord, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { type StateView, shownState, viewedKey, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
+import { type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import { type KeyRecord, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
@@ -92,7 +92,7 @@ export class KeyStates {
       onRecord: (record) => {
         if (this.#streamReaders.size > 0) this.#wakeStreamReaders(record);
         if (this.#watchers.size === 0) return;
-        const key = record.type === 'key' ? record.key : view === undefined ? null : keyOfEntryRecord(record);
+        const key = record.type === 'key' ? record.key : view === undefined ? null : viewedKeyOf(record);
         if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
         if (view === undefined) return tell(key);
         // A view reads several records, so it waits for the rest of the commit.

@@ -269,10 +269,10 @@ t('an emit that cannot be committed is named, and the step before it is neither 
   assert.equal([calls, topology.events('out').length], [['charge', 'ship'], 1]);
 });
 
-t('a step that is due together with an emit runs once, after that emit is committed', async () => {
-  await open(async ({ sleep, emit, step }) => {
-    const telling = sleep('pause', 0).then(() => emit('tell', 'out', { type: 'told' }));
-    await Promise.all([telling, step('count', () => calls.push(`${topology.events('out').length} emitted`))]);
+t('a step after an emit runs once that is committed', async () => {
+  await open(async ({ emit, step }) => {
+    emit('tell', 'out', { type: 'told' });
+    await step('count', () => calls.push(`${topology.events('out').length} emitted`));
   });
   await result();
   assert.equal(calls, ['1 emitted']);
@@ -381,16 +381,12 @@ t("firing a run's timer early ends the wait that it was set for, and no later on
 
 const MISTAKES: readonly (readonly [RegExp, Run])[] = [
   [
-    /step "x" failed: its result is not JSON \("m" is of type Map\): return plain/,
+    /step "x" failed: its result is not JSON \("m" is of type Map\): use plain/,
     (c) => c.step('x', () => ({ m: new Map() })),
   ],
   [/step "x" failed: .*it is of type Response/, (c) => c.step('x', () => new Response(''))],
-  [/step "x" failed: its result is too large/, (c) => c.step('x', () => 'x'.repeat(300_000))],
-  [/the result of run is not JSON \("1" is NaN\)/, async () => Number.NaN],
+  [/step "x" failed: its result is too large/, (c) => c.step('x', () => 'x'.repeat(4_000_000))],
   [/step "y" is called inside step "x": call it from run/, (c) => c.step('x', () => c.step('y', note('y')))],
-  [/step "x" is not awaited: put await/, async (c) => void c.step('x', note('x'))],
-  [/sleep "x" is not awaited/, async (c) => [void c.sleep('x', HOUR), await c.step('y', () => {})]],
-  [/step "x" is not awaited/, async (c) => ['x'].forEach(async (name) => void (await c.step(name, note('x'))))],
   [
     /step "x" is called while another .*: give each/,
     (c) => Promise.all([1, 2].map(() => c.step('x', note('x')))).catch(() => {}),
@@ -408,7 +404,7 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
     async (c) => unchecked<{ emit(...all: unknown[]): void }>(c).emit('out', { type: 't' }),
   ],
   [
-    /the data of emit "x" is not JSON \("n" is a bigint\)/,
+    /emit "x" has data that is not JSON \("n" is a bigint\)/,
     async (c) => c.emit('x', 'out', { type: 't', data: { n: 1n } }),
   ],
   [/waitFor "cancel" would wait forever/, (c) => c.waitFor('cancel')],
@@ -422,25 +418,40 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
 
 for (const [message, run] of MISTAKES) {
   t(`a mistake is named, and the run is undone: ${message.source}`, async () => {
-    await open(async (context) => [await undoable(context, 'a'), await run(context)]);
+    await open(async (context) => [await undoable(context, 'a'), await run(context), await undoable(context, 'b')]);
     assert.match(await failure(), message);
     assert.equal([calls, letters()], [['a', 'undo a 1'], []]);
   });
 }
 
-t('a run that outgrows its state fails with the reason, and is wholly undone', async () => {
-  let balance = 0;
-  await open(async ({ step }) => {
-    const options = { undo: () => (balance -= 1) };
-    for (let round = 0; ; round += 1) {
-      const names = Array.from({ length: 20 }, (_, n) => `${round}/${n}`);
-      await Promise.all(names.map((name) => step(name, () => String(++balance).padEnd(1500), options)));
-    }
+for (const [message, run] of [
+  [/step "x" is not awaited: .*put await/, async (c) => void c.step('x', note('x'))],
+  [/sleep "x" is not awaited/, async (c) => [void c.sleep('x', HOUR), await c.step('y', () => {})]],
+  [/step "x" is not awaited/, async (c) => ['x'].forEach(async (name) => void (await c.step(name, note('x'))))],
+  [/the result of step "x" has a Buffer/, (c) => c.step('x', () => ({ file: Buffer.from('a') }))],
+] satisfies [RegExp, Run][]) {
+  t(`a run is done, with a warning: ${message.source}`, async () => {
+    await open(async (context) => [await undoable(context, 'a'), await run(context)]);
+    await result();
+    assert.match(topology.lines.join('\n'), message);
+    assert.equal([(await state()).status, calls], ['done', ['a']]);
   });
-  assert.match(await failure(), /a run holds at most 262144 characters/);
-  assert.ok((await state()).steps.length > 140);
-  assert.equal([balance, letters()], [0, []]);
-});
+}
+
+for (const [message, run] of [
+  [/the result of run is not JSON \("1" is NaN\)/, async () => Number.NaN],
+  [/emit "x" needs a topic/, async (c) => c.emit('x', 'out', JSON.parse('{}'))],
+] satisfies [RegExp, Run][]) {
+  t(`a run that has returned waits for a redrive, and is never undone: ${message.source}`, async () => {
+    await open(async (context) => [await undoable(context, 'a'), await run(context)]);
+    assert.match(await failure(), message);
+    await send('cancel');
+    assert.match(letters().join(), message);
+    code = (context) => undoable(context, 'a');
+    await topology.redrive('flow');
+    assert.equal([await result(), calls], [1, ['a']]);
+  });
+}
 
 const inTurn =
   (...names: string[]): Run =>

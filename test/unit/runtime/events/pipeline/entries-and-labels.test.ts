@@ -70,7 +70,7 @@ t('a result beyond a limit fails with the reason, and leaves its key as it was',
   const cases: [object, RegExp][] = [
     [{ entries: { a: '€'.repeat(1_500_000) } }, /entry "a" takes 4500002 bytes/],
     [{ entries: { a: large, b: large, c: large, d: large } }, /16000000 bytes/],
-    [{ entries: many(2001, 'n') }, /2000 at once/],
+    [{ entries: many(3001, 'n') }, /3000 at once/],
     [{ entries: { '': 1 } }, /1 to 1024 characters/],
     [{ entries: { '\ud800': 1 } }, /surrogate/],
     [{ entries: new Map([['a', 1]]) }, /expected an object/],

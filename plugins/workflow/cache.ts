@@ -1,0 +1,120 @@
+/**
+ * The runs that a thread keeps in memory, each with its suspended function.
+ *
+ * A turn uses a cached run only if that has the token of the key's state. After a refused commit, a repair, or a time in another
+ * process, it has not, and is read and replayed again.
+ */
+
+import { type Entries, EvictingBudget } from '../../core/hooks/index.ts';
+import type { Replay, RunServices } from './replay.ts';
+import { Run, type RunHead, type StoredStep } from './run.ts';
+import type { WorkflowRun } from './run-state.ts';
+import { startReplay } from './start-replay.ts';
+import { upgrade } from './view.ts';
+
+/** Estimates. One run counts for an eighth at most: otherwise two large ones would evict each other at every step. */
+const BYTES = { all: 128 << 20, run: 32 << 10, step: 1500, runMax: 16 << 20 } as const;
+
+export class CachedRun {
+  readonly run: Run;
+  readonly services: RunServices;
+  /** Null: the next use replays `run`. */
+  replay: Replay | null = null;
+  /** An event of another trace has started the replay, so its async context is wrong for steps. */
+  isInOtherTrace = false;
+  /** While it is undone: the steps that remain, the next one last. */
+  toUndo: StoredStep[] | null = null;
+  /** Of the state that it equals. Null during a turn, and after one that has thrown. */
+  token: string | null = null;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(run: Run, services: RunServices) {
+    this.run = run;
+    this.services = services;
+  }
+
+  async replayed(): Promise<Replay> {
+    this.replay ??= await startReplay(this.run, this.services);
+    return this.replay;
+  }
+
+  /** Turns and tasks both continue the replay, and must not interleave. */
+  alone<Result>(use: () => Promise<Result>): Promise<Result> {
+    const used = this.#queue.then(use);
+    this.#queue = used.catch(() => {});
+    return used;
+  }
+}
+
+/** An attempt that is running on this thread. */
+export interface RunningAttempt {
+  readonly step: string;
+  readonly attempt: number;
+}
+
+export class RunCache {
+  readonly #servicesOf: (key: string) => RunServices;
+  readonly #runs = new Map<string, CachedRun>();
+  /** By key and token: the reads that tasks share after a restart. */
+  readonly #reads = new Map<string, Promise<CachedRun>>();
+  readonly #running = new Map<string, Set<RunningAttempt>>();
+  readonly #budget = new EvictingBudget<string>(BYTES.all, (key) => this.#runs.delete(key));
+
+  constructor(servicesOf: (key: string) => RunServices) {
+    this.#servicesOf = servicesOf;
+  }
+
+  peek(key: string): Run | undefined {
+    return this.#runs.get(key)?.run;
+  }
+
+  async forTurn(key: string, state: RunHead | WorkflowRun | undefined, entries: Entries): Promise<CachedRun> {
+    const cached = this.#runs.get(key);
+    if (state !== undefined && 'token' in state && cached?.token === state.token) return cached;
+    const services = this.#servicesOf(key);
+    if (state === undefined) return new CachedRun(Run.empty(services.workflow.name), services);
+    return new CachedRun('steps' in state ? upgrade(state) : new Run(state, await entries.list()), services);
+  }
+
+  /** A task's state is the committed one, and the entries may be ahead of it. So what it reads has no token, and serves no turn. */
+  async forTask(key: string, state: RunHead, entries: Entries): Promise<CachedRun> {
+    const cached = this.#runs.get(key);
+    if (cached !== undefined && (cached.run.hasWritten(state) || cached.run.head.token === state.token)) return cached;
+    const name = `${state.token}/${key}`;
+    const read = async (): Promise<CachedRun> => {
+      const found = new CachedRun(new Run(state, await entries.list()), this.#servicesOf(key));
+      if (this.#runs.get(key) === cached) this.keep(key, found);
+      return found;
+    };
+    const reading = this.#reads.get(name) ?? read().finally(() => this.#reads.delete(name));
+    this.#reads.set(name, reading);
+    return await reading;
+  }
+
+  keep(key: string, cached: CachedRun): void {
+    if (cached.run.head.status === 'running') this.#runs.set(key, cached);
+    else this.#runs.delete(key);
+    this.#weigh(key);
+  }
+
+  runningIn(key: string): Iterable<RunningAttempt> {
+    return this.#running.get(key) ?? [];
+  }
+
+  /** Keeps the key's run from being evicted. @returns what to call once the attempt has ended or is aborted */
+  noteRunning(key: string, attempt: RunningAttempt): () => void {
+    const attempts = this.#running.get(key) ?? new Set();
+    this.#running.set(key, attempts.add(attempt));
+    this.#weigh(key);
+    return () => {
+      if (attempts.delete(attempt) && attempts.size === 0) this.#running.delete(key);
+      this.#weigh(key);
+    };
+  }
+
+  #weigh(key: string): void {
+    const run = this.peek(key);
+    if (run === undefined || this.#running.has(key)) return this.#budget.release(key);
+    this.#budget.hold(key, Math.min(BYTES.run + BYTES.step * run.steps.size + 2 * run.head.bytes, BYTES.runMax));
+  }
+}

@@ -1,0 +1,70 @@
+/** The events that a key keeps until a `waitFor` takes them: how many, and for how long. */
+
+import { type CloudEvent, NonRetryableError } from '../../core/hooks/index.ts';
+import { RUN_MAX, type Run, type StoredEvent } from './run.ts';
+import type { Turn } from './turn.ts';
+import { copyOf } from './values.ts';
+
+const RUNNING_MAX = 10_000;
+/** Lower, because the run may never start. */
+const NOT_STARTED_MAX = { events: 100, bytes: 4_000_000 } as const;
+/** A cancel can overtake its start. A much older one was meant for something else. */
+const CANCEL_KEEP_MS = 3_600_000;
+
+/** @throws NonRetryableError if no wait takes the event, and the key has no room for it */
+export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: number): Promise<void> {
+  const { run } = turn;
+  const { workflow, warn } = turn.cached.services;
+  const type = JSON.stringify(event.type);
+  const early = { number: ++run.head.order, atMs: run.nowMs, storedAtMs, event: copyOf(event) };
+  const max = limitsOf(run);
+  run.addEarly(early);
+  turn.event = early;
+  if (run.head.status === 'running') await turn.proceed();
+  else expireEarlyEvents(turn);
+  if (event.type === workflow.cancelOn)
+    warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);
+  if (!run.early.has(early.number) || (run.early.size <= max.events && run.head.bytes <= max.bytes)) return;
+  run.removeEarly(early);
+  // Otherwise each further event of a flood would read the whole run again.
+  if (!run.hasChanges && !run.head.stuck && !run.head.undoing) turn.cached.token = run.head.token;
+  throw new NonRetryableError(
+    `no waitFor has asked for event ${type}, and this key keeps at most ${max.events} early events and ${max.bytes} bytes: redrive it once the run waits`,
+  );
+}
+
+function limitsOf({ head }: Run): { readonly events: number; readonly bytes: number } {
+  return head.status === 'running' ? { events: RUNNING_MAX, bytes: RUN_MAX.bytes } : NOT_STARTED_MAX;
+}
+
+/** For a key without a run. Sets the timer for the next one. */
+export function expireEarlyEvents(turn: Turn): void {
+  const { run, timers } = turn;
+  const { cancelOn, keepMs } = turn.cached.services.workflow;
+  const endOf = ({ atMs, event }: StoredEvent) =>
+    atMs + Math.min(keepMs, event.type === cancelOn ? CANCEL_KEEP_MS : keepMs);
+  for (const early of run.early.values()) if (endOf(early) <= run.nowMs) drop(turn, early);
+  if (run.early.size > 0) timers.forget = { at: Math.min(...Array.from(run.early.values(), endOf)) };
+}
+
+/** @param startMs  when the starting event was stored. After a pause, both are handled at once */
+export function takeEarlyCancel(turn: Turn, startMs: number): boolean {
+  const { workflow, warn } = turn.cached.services;
+  const cancels = [...turn.run.early.values()].filter(({ event }) => event.type === workflow.cancelOn);
+  const counts = cancels.some(({ storedAtMs }) => startMs - storedAtMs < CANCEL_KEEP_MS);
+  for (const early of cancels) {
+    if (counts) turn.run.removeEarly(early);
+    else drop(turn, early);
+  }
+  if (counts)
+    warn('cancelled early', `it is cancelled by an event ${JSON.stringify(workflow.cancelOn)} from before its start`);
+  return counts;
+}
+
+function drop({ run, cached }: Turn, early: StoredEvent): void {
+  const { workflow, warn } = cached.services;
+  const { type } = early.event;
+  const why = type === workflow.cancelOn ? 'a cancel counts for an hour at most' : 'no run has started within keepMs';
+  run.removeEarly(early);
+  warn(`expired ${type}`, `early event ${JSON.stringify(type)} is dropped: ${why}`);
+}

@@ -1,0 +1,65 @@
+/** Errors as a run stores them, and as it throws them again. */
+
+import { NonRetryableError } from '../../core/hooks/index.ts';
+import { StepError } from './context.ts';
+import { type ErrorRecord, labelOf, type StepRecord } from './run-state.ts';
+
+const ERROR_MAX = 500;
+export const USAGE_CODE = 'invalid-use';
+
+/** The workflow uses its context wrongly, so a retry cannot help. */
+export class UsageError extends NonRetryableError {
+  readonly code = USAGE_CODE;
+}
+
+/** The workflow may be right, but asks for more than we can do. Its run waits for a redrive, and is not undone. */
+export class UnsupportedError extends UsageError {}
+
+export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause'> {
+  const { code, cause } = recordOf(error);
+  return { error: messageOf(error), code, cause };
+}
+
+export function stepErrorOf(record: StepRecord): StepError {
+  const { name: step, error, code, cause } = record;
+  return new StepError(`${labelOf(record)} failed: ${error}`, { step, code, cause: cause && errorOf(cause) });
+}
+
+/** The runtime has bounded the chain of causes. */
+function recordOf(error: unknown): ErrorRecord {
+  const { name, message, code, cause } = propertiesOf(error);
+  return {
+    name: String(name),
+    message: messageOf({ message }),
+    code: typeof code === 'string' || typeof code === 'number' ? code : undefined,
+    cause: cause === undefined ? undefined : recordOf(cause),
+  };
+}
+
+function errorOf({ name, message, code, cause }: ErrorRecord): Error {
+  const error = new Error(message, cause && { cause: errorOf(cause) });
+  return Object.assign(error, { name, stack: `${name}: ${message}` }, code === undefined ? {} : { code });
+}
+
+/** For a caught error or a stored value, which can be anything. */
+export function propertiesOf(value: unknown): Readonly<Record<string, unknown>> {
+  return (value ?? {}) as Record<string, unknown>;
+}
+
+/** A message that is short enough to store. */
+export function messageOf(error: unknown): string {
+  const { name, message } = propertiesOf(error);
+  const isPlain = typeof name !== 'string' || ['Error', 'NonRetryableError', 'StepError'].includes(name);
+  let text = typeof message !== 'string' ? contentOf(error) : isPlain ? message : `${name}: ${message}`;
+  for (let length = ERROR_MAX; JSON.stringify(text).length > ERROR_MAX + 50; length >>= 1)
+    text = `${text.slice(0, length)}…`;
+  return text;
+}
+
+function contentOf(thrown: unknown): string {
+  try {
+    return typeof thrown === 'object' ? JSON.stringify(thrown) : String(thrown);
+  } catch {
+    return 'an object that cannot be shown';
+  }
+}

@@ -1,0 +1,33 @@
+/** Checks the names and options that a workflow passes. Each check returns what is wrong, or null. */
+
+export const RETRY_OPTIONS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs'];
+const NUMBERS = [...RETRY_OPTIONS, 'ms', 'keepMs', 'time'];
+/** A thousand years: a timer's time must have a year of four digits. */
+const DURATION_MAX_MS = 1000 * 365 * 86_400_000;
+const NAME_MAX = 200;
+
+export function faultInName(name: unknown): string | null {
+  if (typeof name === 'string' && name !== '' && name.length <= NAME_MAX) return null;
+  return `needs a name of 1 to ${NAME_MAX} characters as its first argument`;
+}
+
+/** A misspelled option would otherwise show only in production, as a missing undo or a wait without end. */
+export function faultInOptions(options: unknown, known: readonly string[]): string | null {
+  if (typeof options !== 'object' || options === null) return 'needs an object for its options, as in { timeoutMs }';
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined) return `has no option ${JSON.stringify(unknown)}: use ${known.join(', ')}`;
+  if ('undo' in options && options.undo !== undefined && typeof options.undo !== 'function')
+    return 'needs a function for undo: write () => work(), not work()';
+  return faultInNumbers(options);
+}
+
+/** A negative duration is over at once, so a deadline that has passed needs no special case. */
+export function faultInNumbers(options: object): string | null {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || !NUMBERS.includes(name)) continue;
+    if (name === 'attempts' && !(value >= 1)) return `needs at least 1 for attempts, found ${value}`;
+    if (typeof value !== 'number' || (name !== 'attempts' && !(Math.abs(value) <= DURATION_MAX_MS)))
+      return `needs a finite number for ${name}, found ${typeof value === 'number' ? value : `a ${typeof value}`}`;
+  }
+  return null;
+}

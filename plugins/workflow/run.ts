@@ -1,0 +1,304 @@
+/**
+ * A run as it is stored, and the changes that its next commit makes. A commit writes only what has changed.
+ *
+ *     state             `RunHead`: the status, and what else is small
+ *     start, result     entries: the starting event, and what `run` has returned
+ *     step/<number>     an entry for each step, sleep, wait, emit and call
+ *     early/<number>    an entry for each event that no wait has taken
+ */
+
+import { randomUUID } from 'node:crypto';
+import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../core/hooks/index.ts';
+import {
+  type EarlyEvent,
+  idOf,
+  labelOf,
+  type StepName,
+  type StepRecord,
+  type UndoRecord,
+  type WorkflowRun,
+} from './run-state.ts';
+import { type SchemaOutput, sizeOf } from './values.ts';
+
+export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
+/** Far enough below the runtime's limits for one result that the last change always fits. */
+const COMMIT_MAX = { changes: 400, bytes: 2_000_000 } as const;
+const LABEL_MAX = 200;
+
+export interface RunHead
+  extends Pick<
+    WorkflowRun,
+    'workflow' | 'status' | 'id' | 'startedAtMs' | 'endedAtMs' | 'callers' | 'undoing' | 'error'
+  > {
+  /** Differs after each commit. A cached run is used only if it has the same. */
+  token: string;
+  /** The last number that a step or an event was given. */
+  order: number;
+  /** Of its results and early events. */
+  bytes: number;
+  stepCount?: number | undefined;
+  earlyCount?: number | undefined;
+  /** From then on, nothing is undone. */
+  hasReturned?: true;
+  /** A cancel waits for running steps, whose results still reach `run`. */
+  isCancelling?: true;
+  /** `run` itself has thrown a NonRetryableError, so the failure needs no attention. */
+  isExpected?: true;
+  /** `requested`: it is retried once it is undone. `resetting`: its failed and undone steps are being reset. */
+  retry?: 'requested' | 'resetting';
+  /** The run waits for a redrive. Its next timer becomes the dead letter. */
+  stuck?: { readonly error: string; readonly rejectsCallers?: boolean; hasLetter?: boolean };
+}
+
+/** Whatever runs as a task. */
+interface TaskOwner {
+  /** The `ref` of its task, until that has an outcome. */
+  task?: string;
+}
+
+export interface StoredStep extends StepRecord, TaskOwner {
+  /** Names its entry. */
+  readonly number: number;
+  /** A replay settles steps in this order. A step gets a new one when it ends. */
+  order: number;
+  /** `events`: the undo has succeeded, and these are not committed yet. */
+  undo?: UndoRecord & TaskOwner & { events?: readonly EmittedEvent[] };
+  /** It has ended, and `run` has not yet continued from it without throwing. */
+  isNew?: true;
+  output?: SchemaOutput | undefined;
+  /** For a wait: the number and the time of its event. */
+  arrival?: Pick<StoredEvent, 'number' | 'storedAtMs'>;
+  /** For a call: the event that cancels the child. */
+  cancel?: EmittedEvent;
+  abortOnCancel?: true;
+  /** Set once the run is ending: the attempt that may still finish, or 0 if the task is aborted. */
+  lastAttempt?: number;
+  /** How often `retryRun` has given it a new id. */
+  round?: number | undefined;
+  /** `retryRun` has reset it, and `run` has not asked for it since. */
+  isReset?: true;
+  /** It is repeated after its undo, and keeps its `order`, so each race has the same winner as before. */
+  keepsOrder?: true | undefined;
+  /** Data format 6 has started it, with its name unescaped in its id. */
+  hasRawId?: true | undefined;
+}
+
+export interface StoredEvent extends EarlyEvent {
+  readonly number: number;
+  /** When its topic stored it. */
+  readonly storedAtMs: number;
+}
+
+export interface StoredStart {
+  readonly event: CloudEvent;
+  output?: SchemaOutput | undefined;
+}
+
+/** The `data` of each task. */
+export interface TaskData {
+  /** See `idOf`. */
+  readonly step: string;
+  /** Tells it from the tasks of a deleted or repaired run. */
+  readonly ref: string;
+}
+
+export class Run {
+  readonly head: RunHead;
+  start: StoredStart | undefined;
+  result: { readonly value?: unknown } | undefined;
+  /** By id, the oldest first. */
+  readonly steps = new Map<string, StoredStep>();
+  readonly pending = new Set<StoredStep>();
+  /** By number, the oldest first. */
+  readonly early = new Map<number, StoredEvent>();
+  /** The time of the current turn. */
+  nowMs = 0;
+  /** Begins each token that this object gives out. */
+  readonly #series = randomUUID().slice(-12);
+  #commits = 0;
+  #committedOrder: number;
+  readonly #entries = new Map<string, unknown>();
+  readonly #tasks = new Map<string, TaskSetting<TaskData> | null>();
+  readonly #events: EmittedEvent[] = [];
+  readonly #created = new Set<StoredStep>();
+  #changedBytes = 0;
+
+  static empty(workflow: string): Run {
+    return new Run({ workflow, status: 'not-started', callers: [], token: '', order: 0, bytes: 0 }, []);
+  }
+
+  constructor(head: RunHead, entries: readonly Entry[]) {
+    this.head = head;
+    this.#committedOrder = head.order;
+    // An entry's name says what this class has written there.
+    for (const { name, value } of entries) {
+      if (name === 'start') this.start = value as StoredStart;
+      else if (name === 'result') this.result = value as Run['result'];
+      else if (name.startsWith('step/')) this.#index(value as StoredStep);
+      else if (name.startsWith('early/')) this.early.set((value as StoredEvent).number, value as StoredEvent);
+    }
+  }
+
+  /** The next commit should take no more. */
+  get isFull(): boolean {
+    return this.#entries.size >= COMMIT_MAX.changes || !this.hasRoomForTask;
+  }
+
+  get hasChanges(): boolean {
+    return this.#entries.size > 0;
+  }
+
+  get hasRoomForTask(): boolean {
+    return this.#tasks.size < COMMIT_MAX.changes && this.#changedBytes < COMMIT_MAX.bytes;
+  }
+
+  /** Whether this object has produced that state, and so has all its steps. */
+  hasWritten({ token }: RunHead): boolean {
+    return token.startsWith(this.#series);
+  }
+
+  /** Whether this turn has created the step. */
+  isUncommitted(step: StoredStep): boolean {
+    return this.#created.has(step);
+  }
+
+  setStart(start: StoredStart | undefined): void {
+    this.start = start;
+    this.#entries.set('start', start ?? null);
+  }
+
+  setResult(result: Run['result']): void {
+    this.result = result;
+    this.#entries.set('result', result ?? null);
+  }
+
+  /** Records a step as pending. It may have been abandoned or reset before. */
+  begin({ kind, name, nth }: StepName, fields?: Partial<StoredStep>): StoredStep {
+    const before = this.steps.get(idOf({ kind, name, nth }));
+    const order = before?.keepsOrder ? before.order : ++this.head.order;
+    const { number = order, round, keepsOrder, hasRawId } = before ?? {};
+    const step: StoredStep = { kind, name, nth, status: 'pending', startedAtMs: this.nowMs, number, order };
+    if (before === undefined) this.#created.add(step);
+    return this.save(Object.assign(step, before && { round, keepsOrder, hasRawId }, fields));
+  }
+
+  end(step: StoredStep, status: 'done' | 'failed' | 'abandoned', fields?: Partial<StoredStep>): void {
+    const order = step.keepsOrder ? step.order : ++this.head.order;
+    const isNew = (status !== 'abandoned' && step.kind !== 'emit') || undefined;
+    const cleared = { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined };
+    this.head.bytes += sizeOf(fields?.result);
+    this.save(Object.assign(step, { status, order, isNew, endedAtMs: this.nowMs }, cleared, fields));
+  }
+
+  /** The commit stores the step as it is by then. */
+  save(step: StoredStep): StoredStep {
+    this.#index(step);
+    this.#entries.set(entryName('step', step), step);
+    this.#changedBytes += sizeOf(step.result) + sizeOf(step.output);
+    return step;
+  }
+
+  remove(step: StoredStep): void {
+    this.steps.delete(idOf(step));
+    this.pending.delete(step);
+    this.#entries.set(entryName('step', step), null);
+  }
+
+  addEarly(early: StoredEvent): void {
+    this.early.set(early.number, early);
+    this.#entries.set(entryName('early', early), early);
+    this.head.bytes += sizeOf(early.event);
+  }
+
+  removeEarly(early: StoredEvent): void {
+    if (!this.early.delete(early.number)) return;
+    if (early.number > this.#committedOrder) this.#entries.delete(entryName('early', early));
+    else this.#entries.set(entryName('early', early), null);
+    this.head.bytes = Math.max(0, this.head.bytes - sizeOf(early.event));
+  }
+
+  /** Starts the task of a step, or of its undo once it has one. */
+  startTask(step: StoredStep, setting: TaskSetting): void {
+    const ref = this.#nextToken;
+    (step.undo ?? step).task = ref;
+    this.#tasks.set(taskNameOf(step), { ...setting, data: { step: idOf(step), ref } });
+    this.#changedBytes += sizeOf(setting.request?.event.data);
+    this.save(step);
+  }
+
+  abortTask(step: StoredStep): void {
+    if ((step.undo ?? step).task !== undefined) this.#tasks.set(taskNameOf(step), null);
+  }
+
+  /** The step that waits for this task, if any does. */
+  stepOf(data: TaskData | undefined): StoredStep | undefined {
+    const step = data && this.steps.get(data.step);
+    return (step?.undo ?? step)?.task === data?.ref ? step : undefined;
+  }
+
+  /** Makes the run wait for a redrive, because this step's undo has failed. */
+  stopAtUndo(step: StoredStep): void {
+    const error = `the undo of ${labelOf(step)} failed: ${step.undo?.error}`;
+    this.head.stuck = { error, rejectsCallers: true, hasLetter: step.undo?.status === 'stuck' };
+  }
+
+  emit(emitted: EmittedEvent): void {
+    this.#events.push(emitted);
+    this.#changedBytes += sizeOf(emitted.event.data);
+  }
+
+  /** The changes since the last call, as a handler's result. */
+  takeChanges() {
+    const counts = { stepCount: this.steps.size, earlyCount: this.early.size || undefined };
+    const changes = {
+      state: Object.assign(this.head, counts, { token: this.#nextToken }),
+      entries: Object.fromEntries(this.#entries),
+      ...(this.#tasks.size > 0 && { tasks: Object.fromEntries(this.#tasks) }),
+      ...(this.#events.length > 0 && { events: this.#events.splice(0) }),
+    };
+    this.#commits += 1;
+    this.#committedOrder = this.head.order;
+    this.#changedBytes = 0;
+    this.#entries.clear();
+    this.#tasks.clear();
+    this.#created.clear();
+    return changes;
+  }
+
+  /** @param undoing  the step whose undo is next */
+  labels(undoing?: StoredStep): LabelSettings {
+    const { workflow, status, stuck, error = 'failed', isExpected } = this.head;
+    const [oldest] = this.pending;
+    const more = this.pending.size > 1 ? ` and ${this.pending.size - 1} more` : '';
+    const next = undoing === undefined ? oldest && labelOf(oldest) + more : `the undo of ${labelOf(undoing)}`;
+    const problem = status === 'failed' && !isExpected ? error : stuck?.error;
+    const short = (text?: string) => text?.slice(0, LABEL_MAX);
+    return { workflow: short(workflow), status, waitsFor: stuck ? 'a redrive' : short(next), problem: short(problem) };
+  }
+
+  get #nextToken(): string {
+    return this.#series + this.#commits.toString(36);
+  }
+
+  #index(step: StoredStep): void {
+    const id = idOf(step);
+    const before = this.steps.get(id);
+    if (before !== undefined && (before !== step || step.status !== 'pending')) this.pending.delete(before);
+    if (step.status === 'pending') this.pending.add(step);
+    this.steps.set(id, step);
+  }
+}
+
+/** Readers of a stream see it, so the usual step's task has just its name. */
+export function taskNameOf({ kind, name, nth, undo }: StoredStep): string {
+  const isPlain = kind === undefined && nth === undefined && undo === undefined && !name.includes('#');
+  return isPlain ? name : `${name}#${undo === undefined ? (kind ?? 'step') : 'undo'}${nth ?? 1}`;
+}
+
+export function byOrder(a: StoredStep, b: StoredStep): number {
+  return a.order - b.order;
+}
+
+function entryName(list: 'step' | 'early', { number }: { readonly number: number }): string {
+  return `${list}/${String(number).padStart(8, '0')}`;
+}

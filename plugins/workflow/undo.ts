@@ -1,0 +1,113 @@
+/** Undoes the steps of a run, one task at a time and the last first. An undo is a closure of `run`, so a replay has to find it. */
+
+import type { EmittedEvent, TaskOutcome } from '../../core/hooks/index.ts';
+import type { CachedRun } from './cache.ts';
+import { messageOf } from './errors.ts';
+import type { Replay, Request } from './replay.ts';
+import { byOrder, type Run, type StoredStep } from './run.ts';
+import { idOf, labelOf } from './run-state.ts';
+import { Step } from './step.ts';
+
+/** How many steps without a record a replay may skip on its way to an undo. */
+const SKIPS_MAX = 1000;
+
+/** Starts the next undo, unless one is running or has failed. @returns its step; undefined once all are undone */
+export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boolean): Promise<StoredStep | undefined> {
+  const { run } = cached;
+  cached.toUndo ??= await stepsToUndo(cached);
+  const last = cached.toUndo.at(-1);
+  if (last?.undo?.events !== undefined) {
+    for (const event of last.undo.events) run.emit(event);
+    last.undo = { status: 'done', attempts: last.undo.attempts, endedAtMs: run.nowMs };
+    run.save(last);
+    cached.toUndo.pop();
+  }
+  const record = cached.toUndo.at(-1);
+  if (record === undefined || record.undo?.task !== undefined) return record;
+  if (record.undo?.status !== 'pending') record.undo = { status: 'pending' };
+  if (!isDue(record.undo.dueAtMs ?? 0)) return record;
+  delete record.undo.dueAtMs;
+  const found = await findUndo(cached, record);
+  if (typeof found === 'string') failUndo(run, record, found);
+  else found.start(run, record);
+  return record;
+}
+
+export function endUndo(run: Run, record: StoredStep, { result, error, attempt }: TaskOutcome): void {
+  record.undo = { status: 'pending', attempts: (record.undo?.attempts ?? 0) + attempt };
+  if (error !== undefined) return failUndo(run, record, messageOf(error));
+  // `Step.undo` has returned them.
+  record.undo.events = result as EmittedEvent[];
+  run.save(record);
+}
+
+function failUndo(run: Run, record: StoredStep, error: string): void {
+  record.undo = { ...record.undo, status: 'failed', error };
+  run.stopAtUndo(run.save(record));
+}
+
+/** Includes the undos that a deploy has added. */
+async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
+  const mayHaveEffect = ({ kind, status, isUncertain, isReset, undo }: StoredStep) =>
+    kind === undefined && !isReset && (status !== 'failed' || isUncertain) && undo?.status !== 'done';
+  const steps = [...cached.run.steps.values()].filter(mayHaveEffect).sort(byOrder);
+  const last = steps.at(-1);
+  if (last === undefined) return [];
+  await findUndo(cached, last);
+  const replay = await cached.replayed();
+  return steps.filter((record) => record.hasUndo || stepWithUndo(replay, record) !== undefined);
+}
+
+/** @returns the step, or why `run` does not reach it */
+export async function findUndo(cached: CachedRun, record: StoredStep): Promise<Step | string> {
+  let replay = await cached.replayed();
+  let skipped = await replayUpTo(replay, record);
+  if (!replay.requests.has(idOf(record))) {
+    // If a step that a deploy has put in the way has failed the run, its error has ended this replay too.
+    const failed = [...cached.run.steps.values()].filter(
+      ({ status, order }) => status === 'failed' && order > record.order,
+    );
+    cached.replay = null;
+    replay = await cached.replayed();
+    skipped = await replayUpTo(replay, record, failed.sort(byOrder).at(-1));
+  }
+  return stepWithUndo(replay, record) ?? whyMissing(replay, record, skipped);
+}
+
+function stepWithUndo(replay: Replay, record: StoredStep): Step | undefined {
+  const request = replay.requests.get(idOf(record));
+  return request instanceof Step && request.options.undo !== undefined ? request : undefined;
+}
+
+/** Steps without a result that are in the way resolve with `undefined`. @returns the last of those */
+async function replayUpTo(replay: Replay, record: StoredStep, except?: StoredStep): Promise<Request | undefined> {
+  let skipped: Request | undefined;
+  for (let skips = 0; skips < SKIPS_MAX; ) {
+    // Also beyond the step: its undo may use variables that `run` assigns later.
+    while (await replay.settleNext(except));
+    if (replay.requests.has(idOf(record))) break;
+    const open = [...replay.open];
+    const next = open.find((request) => request.record === undefined) ?? open[0];
+    if (next === undefined) break;
+    if (next.record === undefined) skips += 1;
+    await replay.settle(next, { value: undefined });
+    skipped = next;
+  }
+  return skipped;
+}
+
+function whyMissing(replay: Replay, record: StoredStep, skipped: Request | undefined): string {
+  const outcome = replay.misuse === null ? replay.outcome : { error: replay.misuse };
+  const missing = 'run no longer reaches this step with an undo';
+  if (outcome === null || 'value' in outcome || hasPassed(replay, record)) return `${missing}: deploy it again`;
+  const before = skipped === undefined ? '' : `${labelOf(skipped)} resolved with undefined, and `;
+  return `${missing} (${before}run threw: ${messageOf(outcome.error)}): deploy a run that reaches it`;
+}
+
+/** Whether the replay has reached this step, or all the others and so its position. What `run` throws then has not hidden the undo. */
+function hasPassed({ run, requests }: Replay, record: StoredStep): boolean {
+  if (requests.has(idOf(record))) return true;
+  const others = [...run.steps.values()].filter((other) => other !== record);
+  const hasSuccessor = record.status === 'done' && others.some(({ order }) => order > record.order);
+  return hasSuccessor && others.every((other) => requests.has(idOf(other)));
+}

@@ -1,0 +1,91 @@
+/** Values as a run stores them: results as JSON, and the output of schemas. */
+
+import { isDeepStrictEqual } from 'node:util';
+import { deserialize, serialize } from 'node:v8';
+import type { StandardSchema } from '../../core/hooks/index.ts';
+import { propertiesOf, UsageError } from './errors.ts';
+
+/** It leaves room for the rest of an entry. */
+const VALUE_BYTES_MAX = 4_000_000;
+
+export type Outcome = { readonly value: unknown } | { readonly error: unknown };
+
+/**
+ * What a schema has made of a stored value. `clone` is a structured clone in base64, for a `Date`, a `Map` or a bigint. An instance
+ * of another class is `unstorable`, so its schema runs in each replay.
+ */
+export type SchemaOutput = 'same' | 'unstorable' | { readonly json: unknown } | { readonly clone: string };
+
+/** @returns the schema's output, or a UsageError */
+export async function check(schema: StandardSchema | undefined, value: unknown, what: string): Promise<Outcome> {
+  const checked = schema === undefined ? { value } : await schema['~standard'].validate(copyOf(value));
+  if (checked.issues === undefined) return { value: checked.value };
+  const issues = checked.issues.slice(0, 10).map(({ path = [], message }) => {
+    const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
+    return names.length === 0 ? message : `${names.join('.')}: ${message}`;
+  });
+  return { error: new UsageError(`${what} does not match its schema: ${issues.join('; ')}`) };
+}
+
+export function writeOutput(input: unknown, output: unknown): SchemaOutput {
+  if (isDeepStrictEqual(input, output)) return 'same';
+  const forms = [() => ({ json: copyOf(output) }), () => ({ clone: serialize(output).toString('base64') })];
+  for (const write of forms) {
+    try {
+      const form = write();
+      if (sizeOf([input, form]) <= VALUE_BYTES_MAX && isDeepStrictEqual(readOutput(input, form), output)) return form;
+    } catch {
+      // This form cannot hold it.
+    }
+  }
+  return 'unstorable';
+}
+
+export function readOutput(input: unknown, output: Exclude<SchemaOutput, 'unstorable'>): unknown {
+  if (output === 'same') return copyOf(input);
+  return 'clone' in output ? deserialize(Buffer.from(output.clone, 'base64')) : copyOf(output.json);
+}
+
+/** `run` gets copies, so that what it changes is not stored. */
+export function copyOf<Value>(json: Value): Value {
+  return ['undefined', 'string', 'boolean'].includes(typeof json) ? json : JSON.parse(JSON.stringify(json));
+}
+
+/** In bytes. */
+export function sizeOf(json: unknown): number {
+  return json === undefined ? 0 : Buffer.byteLength(JSON.stringify(json));
+}
+
+/**
+ * The value as a replay will find it.
+ * @throws UsageError if it is too large, or JSON would lose a part of it
+ */
+export function asStored(whole: unknown, what: string, warn?: (text: string) => void): unknown {
+  function visit(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+    // `toJSON` has run by now, and has turned an invalid Date into null.
+    const original = this[name];
+    const lost = value === null && original instanceof Date ? 'an invalid Date' : lostIn(value);
+    if (lost !== null) throw new TypeError(`${name === '' ? 'it' : JSON.stringify(name)} is ${lost}`);
+    if (Buffer.isBuffer(original)) warn?.("a Buffer, which JSON turns into { type, data }: use toString('base64')");
+    return value;
+  }
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(whole, visit);
+  } catch (error) {
+    throw new UsageError(`${what} is not JSON (${propertiesOf(error).message}): use plain data`);
+  }
+  if (text === undefined) return undefined;
+  if (Buffer.byteLength(text) <= VALUE_BYTES_MAX) return JSON.parse(text);
+  throw new UsageError(
+    `${what} is too large, with over ${VALUE_BYTES_MAX} bytes: store it elsewhere, and use its address`,
+  );
+}
+
+function lostIn(value: unknown): string | null {
+  if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
+  if (['function', 'symbol', 'bigint'].includes(typeof value)) return `a ${typeof value}`;
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return null;
+  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  return type === 'Object' ? null : `of type ${type}`;
+}

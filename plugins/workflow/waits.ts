@@ -1,0 +1,212 @@
+/**
+ * `sleep`, `sleepUntil` and `waitFor`, and which of them ends next.
+ *
+ * Events and deadlines count in the order of time, however late the run gets to them. A deadline passes with the run's timer, which
+ * the runtime puts after the events that were stored before it, or with an event that was stored after it.
+ */
+
+import { isDeepStrictEqual } from 'node:util';
+import { type CloudEvent, parseTime } from '../../core/hooks/index.ts';
+import type { WaitOptions } from './context.ts';
+import { messageOf, propertiesOf, UnsupportedError } from './errors.ts';
+import { faultInNumbers, faultInOptions } from './options.ts';
+import { type Replay, Request } from './replay.ts';
+import type { Run, StoredEvent, StoredStep } from './run.ts';
+import { labelOf } from './run-state.ts';
+import { scopes } from './scope.ts';
+import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts';
+
+const OPTIONS = ['timeoutMs', 'schema', 'match'];
+
+export function sleep(replay: Replay, name: string, ms: number): Promise<never> {
+  const fault = ms === undefined ? 'needs a number of milliseconds' : faultInNumbers({ ms });
+  return replay.add(new Sleep(replay, name, (nowMs) => nowMs + Math.max(0, ms)), fault);
+}
+
+export function sleepUntil(replay: Replay, name: string, time: Date | number | string): Promise<never> {
+  const atMs = millisecondsOf(time);
+  const fault =
+    faultInNumbers({ time: atMs }) && `needs a Date, milliseconds since 1970 or an RFC 3339 time, found ${time}`;
+  return replay.add(new Sleep(replay, name, () => Math.max(0, atMs)), fault);
+}
+
+function millisecondsOf(time: Date | number | string): number {
+  try {
+    return typeof time === 'string' ? parseTime(time) : time.valueOf();
+  } catch {
+    return Number.NaN;
+  }
+}
+
+class Sleep extends Request {
+  readonly #endOf: (nowMs: number) => number;
+
+  constructor(replay: Replay, name: string, endOf: (nowMs: number) => number) {
+    super(replay, 'sleep', name);
+    this.#endOf = endOf;
+  }
+
+  begin(run: Run): void {
+    run.begin(this, { dueAtMs: Math.ceil(this.#endOf(run.nowMs)) });
+  }
+}
+
+/** By type and `match`: the waits that a new one may repeat, the oldest first. */
+export type SimilarWaits = Map<string, Set<Wait>>;
+
+export function waitFor(replay: Replay, all: SimilarWaits, type: string, options: WaitOptions = {}): Promise<never> {
+  const { startOn, cancelOn } = replay.services.workflow;
+  const fault = [startOn, cancelOn].includes(type)
+    ? 'would wait forever, because that type is startOn or cancelOn: use another type'
+    : (faultInOptions(options, OPTIONS) ?? faultInMatch(options.match));
+  const wait = new Wait(replay, type, fault === null ? options : {});
+  if (fault !== null) return replay.add(wait, fault);
+  if (!replay.accepts(wait)) return wait.promise;
+  const signature = JSON.stringify([type, wait.match]);
+  const similar = all.get(signature) ?? new Set();
+  let isUnclear = false;
+  for (const earlier of similar) {
+    const isOpen = replay.open.has(earlier);
+    if (earlier.use.hasLost && earlier.repeatedAfter !== replay.last && !wait.isInOtherItem(earlier)) {
+      earlier.repeatedAfter = replay.last;
+      // Without deadlines the two are one, so a long loop leaves no waits behind.
+      if (isOpen && (earlier.timeoutMs ?? wait.timeoutMs) === undefined) return earlier.promise;
+      wait.shared = earlier.shared;
+      similar.delete(earlier);
+      isUnclear = false;
+      break;
+    }
+    if (isOpen) isUnclear ||= !wait.isBeside(earlier);
+    else if (earlier.use.isAwaited && !earlier.use.hasLost) similar.delete(earlier);
+  }
+  if (isUnclear) {
+    const fix = 'tell them apart with match, or pass waitFor and sleep directly to Promise.race';
+    return replay.refuse(
+      new UnsupportedError(`${labelOf(wait)} may repeat an open wait, or need its own event: ${fix}`),
+    );
+  }
+  all.set(signature, similar.add(wait));
+  return replay.add(wait, null);
+}
+
+/** JSON would drop an undefined field, and the wait would then take any event. */
+function faultInMatch(match: unknown): string | null {
+  if (match === undefined) return null;
+  if (typeof match !== 'object' || match === null || Array.isArray(match))
+    return "needs an object for match, with fields of the event's data";
+  const [missing] = Object.entries(match).find(([, value]) => value === undefined) ?? [];
+  if (missing !== undefined) return `needs a value for match.${missing}, found undefined`;
+  try {
+    asStored(match, 'has a match that');
+    return null;
+  } catch (error) {
+    return messageOf(error);
+  }
+}
+
+class Wait extends Request {
+  readonly timeoutMs: number | undefined;
+  readonly match: readonly (readonly [string, unknown])[];
+  /** The same for a wait that has lost a race, and those that repeat it. */
+  shared: { taken?: StoredEvent } = {};
+  /** The replay's `last` when a wait has last repeated this one. */
+  repeatedAfter: Request | undefined | null = null;
+  readonly #schema: WaitOptions['schema'];
+  readonly #calledAfter = this.replay.last;
+  readonly #items = scopes.getStore()?.items;
+  /** No early event with a lower number is for this wait. */
+  #from = 0;
+
+  constructor(replay: Replay, type: string, { timeoutMs, schema, match = {} }: WaitOptions) {
+    super(replay, 'waitFor', type);
+    this.timeoutMs = timeoutMs;
+    this.match = Object.entries(copyOf(match)).sort(([a], [b]) => (a < b ? -1 : 1));
+    this.#schema = schema;
+  }
+
+  /** Whether the earlier wait is surely still wanted. One inside an async function may have lost a race unnoticed. */
+  isBeside(earlier: Wait): boolean {
+    const cause = this.#calledAfter;
+    if (earlier.#calledAfter === cause || earlier.repeatedAfter === cause || !earlier.use.isAwaited) return true;
+    return this.isInOtherItem(earlier) || (cause !== undefined && earlier.use.siblings.includes(cause.use));
+  }
+
+  isInOtherItem(other: Wait): boolean {
+    return [...(this.#items ?? [])].some(([map, index]) => (other.#items?.get(map) ?? index) !== index);
+  }
+
+  begin(run: Run): void {
+    const { timeoutMs } = this;
+    run.begin(this, timeoutMs === undefined ? {} : { dueAtMs: Math.ceil(run.nowMs + Math.max(0, timeoutMs)) });
+  }
+
+  /** The oldest event that it can take. */
+  find({ early, head }: Run): StoredEvent | undefined {
+    if (this.shared.taken !== undefined || early.size === 0) return this.shared.taken;
+    for (this.#from ||= early.keys().next().value ?? 0; this.#from <= head.order; this.#from += 1) {
+      const found = early.get(this.#from);
+      if (found?.event.type !== this.name) continue;
+      const data = propertiesOf(found.event.data);
+      if (this.match.every(([name, value]) => isDeepStrictEqual(data[name], value))) return found;
+    }
+    return undefined;
+  }
+
+  /** @throws if the schema rejects the event of this turn */
+  async take(run: Run, record: StoredStep, found: StoredEvent, current: StoredEvent | undefined): Promise<void> {
+    const { event, number, storedAtMs } = found;
+    const checked = await check(this.#schema, event.data, `event ${JSON.stringify(event.id)}`);
+    run.removeEarly(found);
+    if ('value' in checked) {
+      this.shared.taken = found;
+      const output = writeOutput(event.data, checked.value);
+      return run.end(record, 'done', { result: event, output, arrival: { number, storedAtMs } });
+    }
+    if (found === current) throw checked.error;
+    if (found === this.shared.taken) this.shared = {};
+    this.replay.services.warn('schema', `${labelOf(this)} drops an early event: ${messageOf(checked.error)}`);
+  }
+
+  override async read(record: StoredStep): Promise<Outcome> {
+    const { replay } = this;
+    const { result, output, arrival, endedAtMs: atMs = 0 } = record;
+    if (result === undefined) return { value: undefined };
+    const event = result as CloudEvent;
+    const data = await replay.accepted(record, this.#schema, event.data, `the event of ${labelOf(this)}`);
+    if (output === undefined && !replay.run.isFull) replay.run.save(record);
+    this.shared.taken = { event, atMs, number: 0, storedAtMs: atMs, ...arrival };
+    return { value: data === undefined && event.data === undefined ? { ...event } : { ...event, data } };
+  }
+}
+
+/**
+ * Ends the wait that is next, with an event or at its deadline.
+ * @param isDue  whether the turn's timer has reached a record's deadline
+ * @param current  the turn's event
+ * @returns false if there is none
+ */
+export async function endNextWait(
+  replay: Replay,
+  isDue: (record: StoredStep) => boolean,
+  current: StoredEvent | undefined,
+): Promise<boolean> {
+  const { run, waiting } = replay;
+  let oldest: { wait: Wait; event: StoredEvent } | undefined;
+  for (const wait of waiting) {
+    if (!(wait instanceof Wait)) continue;
+    const event = wait.find(run);
+    if (event !== undefined && event.number < (oldest?.event.number ?? Infinity)) oldest = { wait, event };
+  }
+  let [expired, expiredMs]: [Request | undefined, number] = [undefined, oldest?.event.storedAtMs ?? Infinity];
+  for (const request of waiting) {
+    const { record } = request;
+    if (record?.dueAtMs !== undefined && record.dueAtMs < expiredMs && (oldest !== undefined || isDue(record)))
+      [expired, expiredMs] = [request, record.dueAtMs];
+  }
+  const next = expired ?? oldest?.wait;
+  if (next?.record === undefined) return false;
+  if (expired !== undefined) run.end(next.record, 'done');
+  else await oldest?.wait.take(run, next.record, oldest.event, current);
+  if (next.record.status === 'done') replay.update(next);
+  return true;
+}
