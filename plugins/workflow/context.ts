@@ -53,6 +53,8 @@ export interface StepOptions<Result = unknown> extends StepRetry {
    * taken effect. `stepId` is the `id` that the step had.
    */
   undo?(result: Stored<Result> | undefined, call: StepCall & { readonly stepId: string }): unknown;
+  /** One of the configuration's `limiters`, for the step and its undo. */
+  readonly limiter?: string | undefined;
   /** A cancel aborts the step's signal, instead of waiting for its result. Default false. */
   readonly abortOnCancel?: boolean | undefined;
 }

@@ -11,7 +11,7 @@
 
 import { AsyncResource } from 'node:async_hooks';
 import { NonRetryableError, type TaskContext, type TaskOutcome, type TaskSetting } from '../../core/hooks/index.ts';
-import type { StepContext, StepOptions, StepRetry } from './context.ts';
+import type { StepContext, StepOptions } from './context.ts';
 import { failureOf, messageOf, propertiesOf, USAGE_CODE } from './errors.ts';
 import { faultInOptions, RETRY_OPTIONS } from './options.ts';
 import { type Replay, Request } from './replay.ts';
@@ -20,7 +20,7 @@ import { type Attempts, labelOf } from './run-state.ts';
 import { type Scope, scopes } from './scope.ts';
 import { asStored, copyOf } from './values.ts';
 
-const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel'];
+const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel', 'limiter'];
 const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs: 3_600_000, jitter: 0.25 } as const;
 const TIMEOUT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 2 ** 31 - 1;
@@ -136,15 +136,16 @@ export function skipped(why: string): Error {
 }
 
 /** @param earlier  the attempts of tasks before this one */
-function taskOf(options: StepRetry, earlier: Attempts) {
+function taskOf(options: StepOptions, earlier: Attempts) {
   const { attempts = DEFAULTS.attempts, unavailableMs = DEFAULTS.unavailableMs, timeoutMs } = options;
   const { delayMs = DEFAULTS.delayMs, maxDelayMs = Math.max(delayMs, DEFAULTS.maxDelayMs) } = options;
   const whole = (value: number, min = 0, max = Number.MAX_SAFE_INTEGER) =>
     Math.min(Math.max(Math.ceil(value), min), max);
   return {
     timeoutMs: timeoutMs === undefined ? undefined : whole(timeoutMs, 1, TIMEOUT_MAX_MS),
+    limiter: options.limiter,
     retry: {
-      attempts: whole(attempts - (earlier.attempts ?? 0), 1, 1000),
+      attempts: whole(attempts - (earlier.attempts ?? 0), 1),
       delayMs: whole(delayMs, 0, DELAY_MAX_MS),
       maxDelayMs: whole(maxDelayMs, 0, DELAY_MAX_MS),
       unavailableMs: whole(unavailableMs),

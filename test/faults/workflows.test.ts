@@ -1,5 +1,6 @@
 /** The short form of `npm run soak -- workflows`, and proof that its check finds what it is meant to find. */
 
+import { fanOutRun } from '../kills/fan-out-run.ts';
 import { verdictOf, workflowsRun } from '../kills/workflows-run.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -9,6 +10,10 @@ t('through kills, deploys and cancels, each run is done or undone, and no commit
   const { faults, counts } = await workflowsRun({ runs: 160, kills: 3, seed: 1 });
   assert.equal(faults, []);
   assert.ok(counts.done > 0 && counts.undone > 0, JSON.stringify(counts));
+});
+
+t('an upload fans out to its children, 10 at a time, through a kill and two restarts', async () => {
+  assert.equal(await fanOutRun(120), []);
 });
 
 t('the check finds a committed step that ran again, a changed id, a missing undo and a missing event', () => {

@@ -1,7 +1,7 @@
-/** The workflow of the `workflows` soak, in four versions, and a handler that notes a topic's events. Both append to a ledger. */
+/** The workflow of the `workflows` soak, in four versions, its child, and a handler that notes a topic's events in the ledger. */
 
 import { randomUUID } from 'node:crypto';
-import { appendFileSync } from 'node:fs';
+import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { defineHandler, fields, NonRetryableError, number, type Plugin } from '../../core/hooks/index.ts';
 import { defineWorkflow, type StepCall } from '../../plugins/workflow/index.ts';
@@ -17,7 +17,7 @@ export interface LedgerLine {
   readonly text?: string;
 }
 
-export type Fate = 'done' | 'cancel' | 'timeout' | 'refused';
+export type Fate = 'done' | 'cancel' | 'timeout' | 'refused' | 'retried';
 
 /** Each inner list runs side by side. The versions add `audit`, reorder the steps, and drop `audit` again. */
 const VERSIONS = [
@@ -35,7 +35,7 @@ const order = defineWorkflow({
   cancelOn: 'cancelled',
   options: fields({ version: number({ min: 0, max: 1e6 }) }),
   retry: { delayMs: 20, attempts: 20 },
-  async run({ data }, { key, options, step, sleep, waitFor, emit }) {
+  async run({ data }, { key, options, step, sleep, waitFor, emit, call }) {
     const nonces: Record<string, string> = {};
     const work = async (what: string): Promise<void> => {
       const action = async ({ id, attempt }: StepCall): Promise<string> => {
@@ -55,10 +55,22 @@ const order = defineWorkflow({
     const approval = await waitFor('approved', { timeoutMs: data === 'timeout' ? 300 : 86_400_000 });
     if (approval === undefined) throw new NonRetryableError('not approved in time');
     await sleep('grace', 200);
+    const packed = await call('pack', 'packing', { type: 'pack', partitionkey: key, data });
+    if (packed !== key) throw new Error(`it got the reply of ${packed}`);
     await work('ship');
     emit('shipped', 'shipped', { type: 'shipped', partitionkey: key });
     return nonces;
   },
+});
+
+const packing = defineWorkflow({
+  name: 'packing',
+  startOn: 'pack',
+  run: ({ data }, { key, step }) =>
+    step('pack', () => {
+      if (data === 'retried' && !existsSync(`fixed-${key}`)) throw new NonRetryableError('not packed');
+      return key;
+    }),
 });
 
 const noting = defineHandler({
@@ -81,6 +93,6 @@ const noting = defineHandler({
 export default {
   name: 'soaked-order',
   apply(host) {
-    for (const plugin of [order, noting]) plugin.apply(host);
+    for (const plugin of [order, packing, noting]) plugin.apply(host);
   },
 } satisfies Plugin;

@@ -1,12 +1,14 @@
 /**
- * Workflows through kills, deploys and cancels. Callers start runs over HTTP, and repeat each request until it has a result. The process
+ * Workflows through kills, deploys, cancels and retries. Callers start runs over HTTP, and repeat each request until it has a result. The process
  * is killed again and again, and comes back with the next version of the workflow (soaked-order.ts). The ledger of
  * executed steps then has to agree with what the callers got.
  */
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { connectRuntime } from 'threadkeeper/client';
+import { retryRun } from 'threadkeeper/workflow';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -14,7 +16,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import type { Fate, LedgerLine } from './soaked-order.ts';
 
-const FATES: readonly Fate[] = ['done', 'done', 'done', 'cancel', 'cancel', 'timeout', 'refused'];
+const FATES: readonly Fate[] = ['done', 'done', 'done', 'cancel', 'cancel', 'timeout', 'refused', 'retried'];
 const CALLERS_MAX = 200;
 /** Node.js responds with 408 if it was suspended while it read a request. */
 const REPEATABLE = new Set([408, 429]);
@@ -45,7 +47,7 @@ export interface WorkflowsReport {
 export async function workflowsRun({ runs, kills, seed, brokers, onKill }: WorkflowsOptions): Promise<WorkflowsReport> {
   const random = seededChance(seed);
   const directory = makeTemporaryDirectory('workflows');
-  const [port = 0] = await findFreePorts(1);
+  const [port = 0, uiPort = 0] = await findFreePorts(2);
   const stop = new AbortController();
   const post = (key: string, type: string, data?: Fate) => postUntilAnswered(port, { key, type, data }, stop.signal);
   const orders = Array.from({ length: runs }, (_, n) => ({
@@ -65,16 +67,18 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
   };
   let server: ThreadkeeperProcess | undefined;
   const deploy = async (version: number): Promise<void> => {
-    writeFileSync(join(directory.path, 'threadkeeper.json'), JSON.stringify(configOf(version, port, seed, brokers)));
+    writeFileSync(
+      join(directory.path, 'threadkeeper.json'),
+      JSON.stringify(configOf(version, [port, uiPort], seed, brokers)),
+    );
     server = await startThreadkeeper(['threadkeeper.json'], { cwd: directory.path });
   };
-  const untilAnswered = async (count: number): Promise<void> => {
-    for (let before = answers.size; before < count; before = answers.size) {
-      await eventually(() => answers.size > before, { withinMs: STUCK_MS }).catch(() => {
-        throw new Error(`stuck after ${before} of ${runs} runs:\n${server?.stderr.slice(-4000)}`);
-      });
-    }
-  };
+  const untilAnswered = (count: number) =>
+    untilCount(
+      () => answers.size,
+      count,
+      () => server,
+    );
   try {
     await deploy(0);
     void inTurn(async ({ key, fate, pauseMs }) => {
@@ -83,7 +87,9 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
       const checked = second?.then(({ status, body }) => {
         if (status >= 400) process.stderr.write(`${key}: event ${type} got ${status} ${body}\n`);
       });
-      answers.set(key, (await Promise.all([post(key, 'placed', fate), checked]))[0]);
+      const [first] = await Promise.all([post(key, 'placed', fate), checked]);
+      const run = { key, seed, uiPort, directory: directory.path };
+      answers.set(key, await retryIfNotPacked(first, run, () => post(key, 'placed', fate)));
     });
     for (let kill = 1; kill <= kills; kill += 1) {
       await untilAnswered(((kill - 0.5) * runs) / (kills + 1));
@@ -109,23 +115,57 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
   }
 }
 
-function configOf(version: number, port: number, seed: number, brokers: string | undefined) {
+export async function untilCount(
+  countOf: () => number,
+  wanted: number,
+  server: () => ThreadkeeperProcess | undefined,
+): Promise<void> {
+  for (let before = countOf(); before < wanted; before = countOf()) {
+    await eventually(() => countOf() > before, { withinMs: STUCK_MS }).catch(() => {
+      throw new Error(`stuck after ${before} runs:\n${server()?.stderr.slice(-4000)}`);
+    });
+  }
+}
+
+/** Fixes the cause of the child's failure, and retries its parent until a call gets through. */
+async function retryIfNotPacked(
+  first: Answer,
+  { key, seed, uiPort, directory }: { key: string; seed: number; uiPort: number; directory: string },
+  ask: () => Promise<Answer>,
+): Promise<Answer> {
+  if (!first.body.includes('not packed') || REMOVED_UNDO.test(first.body)) return first;
+  writeFileSync(join(directory, `fixed-${key}`), '');
+  appendFileSync(join(directory, 'ledger'), `${JSON.stringify({ key, what: 'retry', id: '' })}\n`);
+  for (;;) {
+    const isSent = await connectRuntime(`http://127.0.0.1:${uiPort}`)
+      .then((remote) => retryRun(remote, `orders-${seed}`, key).finally(() => remote.close()))
+      .then(
+        () => true,
+        () => false,
+      );
+    const answer = await ask();
+    if (isSent || answer.body !== first.body) return answer;
+  }
+}
+
+function configOf(version: number, [port, uiPort]: number[], seed: number, brokers: string | undefined) {
   const generator = { use: 'http', options: { port, reply: true, replyTimeoutMs: 5000 } };
   const handler = { use: 'soaked-order', options: { version }, threads: 2, deadLetter: { topic: 'letters' } };
   return {
-    ensemble: { clientPort: 0, replicas: 1, dataDir: 'data' },
+    ensemble: { clientPort: 0, replicas: 1, dataDir: 'data', ui: { port: uiPort } },
     plugins: [new URL('./soaked-order.js', import.meta.url).href],
     propagator: { use: brokers === undefined ? 'log' : 'kafka', options: { brokers, partitions: 3 } },
     pipelines: [
       { name: `orders-${seed}`, topic: `orders-${seed}`, generator, handler },
+      { name: 'packing', topic: 'packing', handler: { use: 'packing', threads: 0 } },
       ...['shipped', 'letters'].map((name) => ({ name, topic: name, handler: { use: 'noting', threads: 0 } })),
     ],
   };
 }
 
-async function postUntilAnswered(
+export async function postUntilAnswered(
   port: number,
-  { key, type, data }: { key: string; type: string; data: Fate | undefined },
+  { key, type, data }: { key: string; type: string; data: unknown },
   signal: AbortSignal,
 ): Promise<Answer> {
   const body = JSON.stringify({
@@ -160,14 +200,26 @@ export function verdictOf(
   }
   const counts = { done: 0, undone: 0, stuck: 0, repeatedSteps: 0 };
   const faults = orders.flatMap(({ key, fate }) => {
-    const [lines, answer = { status: 0, body: '' }] = [byKey.get(key) ?? [], answers.get(key)];
+    const [all, answer = { status: 0, body: '' }] = [byKey.get(key) ?? [], answers.get(key)];
+    const retryAt = all.findIndex(({ what }) => what === 'retry');
+    const [before, lines] = [all.slice(0, Math.max(0, retryAt)), all.slice(retryAt + 1)];
+    const last = retryAt < 0 ? fate : 'done';
     const ending = answer.status === 200 ? 'done' : REMOVED_UNDO.test(answer.body) ? 'stuck' : 'undone';
     const steps = lines.filter(({ what }) => isStep(what));
     counts[ending] += 1;
     counts.repeatedSteps += steps.length - new Set(steps.map(({ what }) => what)).size;
-    const expected = { done: /"ship"/, cancel: /was cancelled/, timeout: /not approved/, refused: /refused/ }[fate];
+    const expected = {
+      done: /"ship"/,
+      cancel: /was cancelled/,
+      timeout: /not approved/,
+      refused: /refused/,
+      retried: /not packed/,
+    }[last];
     const found = [...stepFaults(lines), ...endFaults(lines, ending, answer)];
-    if (!expected.test(answer.body) || (fate === 'done') !== (ending === 'done')) found.push(`should end as ${fate}`);
+    found.push(...stepFaults(before), ...endFaults(before, 'undone', answer));
+    if (steps.some(({ id }) => before.some((line) => line.id === id)))
+      found.push('has reused the id of an undone step');
+    if (!expected.test(answer.body) || (last === 'done') !== (ending === 'done')) found.push(`should end as ${fate}`);
     return found.map((fault) => `${key} ${fault}: ${answer.body} after ${lines.map(({ what }) => what).join(', ')}`);
   });
   return { faults, counts };

@@ -1,5 +1,6 @@
 /** `npm run soak -- workflows` and `workflows-kafka`: the run of faults/workflows.test.ts with as many runs as asked for. */
 
+import { fanOutRun } from '../kills/fan-out-run.ts';
 import { workflowsRun } from '../kills/workflows-run.ts';
 import { startApacheKafka } from '../support/apache-kafka.ts';
 import type { SoakOptions } from './options.ts';
@@ -15,7 +16,10 @@ export async function workflowsSoak(over: 'log' | 'kafka', { runs, seed }: SoakO
     process.stdout.write(
       `${runs} runs through ${kills} kills and deploys: ${counts.done} done, ${counts.undone} undone, ${counts.stuck} with a dead letter for a removed undo; ${counts.repeatedSteps} uncommitted steps were repeated\n`,
     );
-    return faults.length > 0 ? faults.join('\n') : null;
+    const children = Math.ceil(runs / 2);
+    const ofFanOut = await fanOutRun(children, kafka?.address);
+    process.stdout.write(`one upload has fanned out to ${children} children, through a kill and two restarts\n`);
+    return [...faults, ...ofFanOut].join('\n') || null;
   } finally {
     await kafka?.stop();
   }

@@ -31,7 +31,11 @@ const NAMES = ['data', 'timeoutMs', 'retry', 'limiter', 'request'];
 const OPTIONS = written({
   limiter: derived(textLike({ expected: 'the name of a limiter', pattern: /^[\w.-]+$/ })),
   timeoutMs: number({ min: 1, max: 86_400_000, otherwise: 1 }),
-  retry: written({ ...RETRY_SETTINGS, unavailableMs: number({ min: 0, whole: true, otherwise: 0 }) }),
+  retry: written({
+    ...RETRY_SETTINGS,
+    attempts: number({ min: 1, whole: true, otherwise: 1 }),
+    unavailableMs: number({ min: 0, whole: true, otherwise: 0 }),
+  }),
 });
 const REQUEST_OPTIONS = written({ timeoutMs: number({ min: 1, max: 3650 * 86_400_000, otherwise: 1 }) });
 const SENT_REQUEST = object({

@@ -1,0 +1,271 @@
+/** Parallel steps, children, races in loops, deploys with bugs, `retryRun`, and runs that no single commit holds. */
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { NonRetryableError } from '../../../../core/hooks/index.ts';
+import {
+  defineWorkflow,
+  retryRun,
+  type StepContext,
+  type WorkflowContext,
+  type WorkflowRun,
+} from '../../../../plugins/workflow/index.ts';
+import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
+
+const t = suite('plugins/workflow, long runs');
+const HOUR = 3_600_000;
+type Run = (context: WorkflowContext) => Promise<unknown>;
+
+let topology: TestTopology;
+let calls: string[];
+/** Assigning it is a deploy. */
+let code: Run;
+t.after.each(() => topology.close());
+
+async function open(run: Run, config: object = {}): Promise<void> {
+  [calls, code] = [[], run];
+  const handler = defineWorkflow({
+    name: 'flow',
+    startOn: 'start',
+    cancelOn: 'cancel',
+    run: (_, context) => code(context),
+  });
+  const pipelines = [{ name: 'flow', topic: 'in', handler }];
+  topology = await testTopology({ propagator: 'log', topics: { out: {} }, pipelines, ...config });
+}
+
+const send = (type: string, data?: unknown) => topology.publish('in', { type, partitionkey: 'k', data });
+const state = async (key = 'k'): Promise<WorkflowRun> => unchecked(await topology.stateOf('flow', key));
+const result = () =>
+  topology.request('in', { type: 'start', partitionkey: 'k' }, { timeoutMs: 9 * HOUR }).catch(({ reason }) => reason);
+const problems = async () => Object.keys(await topology.countStates('flow', { by: 'problem' }));
+const slow = ({ signal }: StepContext) => topology.clock.wait(HOUR, signal);
+const undoable = ({ step }: WorkflowContext, name: string) =>
+  step(name, () => calls.push(name), { undo: () => calls.push(`undo ${name}`) });
+
+t('a sleep beats a step of an hour, and the run ends after that step', async () => {
+  await open(({ step, sleep, now }) =>
+    Promise.race([step('slow', slow, { timeoutMs: 2 * HOUR }), sleep('patience', 10).then(now)]),
+  );
+  const startMs = topology.clock.now();
+  assert.equal([await result(), (await state()).endedAtMs], [startMs + 10, startMs + HOUR]);
+});
+
+t('a cancel aborts only steps with abortOnCancel, and their undos can emit', async () => {
+  await open(({ step, emit }) =>
+    Promise.all(
+      [true, false].map((abortOnCancel) =>
+        step(`${abortOnCancel}`, (call) => slow(call).then(() => 'finished'), {
+          abortOnCancel,
+          timeoutMs: 2 * HOUR,
+          undo: (type = 'aborted') => emit('undone', 'out', { type }),
+        }),
+      ),
+    ),
+  );
+  await send('start');
+  await send('cancel');
+  assert.equal(
+    [await result(), topology.events('out').map(({ event }) => event.type)],
+    ['cancelled', ['finished', 'aborted']],
+  );
+});
+
+t(
+  "a step has its checkpoint, its caller's async context and an id for a header, and its error keeps its causes",
+  async () => {
+    const storage = new AsyncLocalStorage<string>();
+    const action = async ({ id, checkpoint, resumed }: StepContext) => {
+      calls.push(`${storage.getStore()} ${resumed} ${new Headers({ id }).get('id') === id}`);
+      await checkpoint('half');
+      throw Object.assign(new Error('no', { cause: new RangeError('deep') }), { code: 11_000 });
+    };
+    await open(async ({ step, log }) => {
+      log.info('begun');
+      return await storage
+        .run('ada', () => step('支払い\n', action, { attempts: 2 }))
+        .catch(({ code, cause }) => [code, String(cause)]);
+    });
+    assert.equal(
+      [await result(), calls],
+      [
+        [11_000, 'RangeError: deep'],
+        ['ada undefined true', 'ada half true'],
+      ],
+    );
+    assert.is(topology.lines.filter((line) => line.includes('begun')).length, 1);
+  },
+);
+
+t('a race in a loop gets the events that came during its step, in order', async () => {
+  await open(async ({ waitFor, step }) => {
+    const items = [];
+    for (;;) {
+      const { type, data } = await Promise.race([waitFor('checkout'), waitFor('added')]);
+      if (type === 'checkout') return items;
+      items.push(data);
+      await step('price', slow, { timeoutMs: 2 * HOUR });
+    }
+  });
+  await send('start');
+  for (const n of [1, 2, 3]) await send('added', n);
+  await send('checkout');
+  await send('added', 4);
+  assert.equal(await result(), [1, 2, 3]);
+});
+
+t("waits for one type each get their own event, which the starting event's schema lets through", async () => {
+  await open(
+    async ({ waitFor }) =>
+      (await Promise.all([waitFor('go', { match: { n: 2 } }), waitFor('go'), waitFor('go')])).map(({ data }) => data),
+    { schemas: { in: { schema: { type: 'string' }, types: ['start'] } } },
+  );
+  assert.match(String(await send('start', 5).catch(String)), /schema/);
+  await send('start', 'valid');
+  for (const n of [1, 2, 3]) await send('go', { n });
+  assert.equal((await state()).result, [{ n: 2 }, { n: 1 }, { n: 3 }]);
+});
+
+t('a race that a helper hides names match, and undoes nothing', async () => {
+  await open(async (context) => {
+    await undoable(context, 'a');
+    const approval = async () => await context.waitFor('go');
+    while (!(await Promise.race([approval(), context.sleep('pause', 1)])));
+  });
+  await result();
+  assert.match(String((await state()).error), /tell them apart with match/);
+  assert.equal(calls, ['a']);
+});
+
+t("a deploy's bug waits for a redrive, and an event from after the deadline does not beat it meanwhile", async () => {
+  const good: Run = async (c) => [await undoable(c, 'a'), (await c.waitFor('go', { timeoutMs: HOUR })) ?? 'late'];
+  await open(good);
+  await send('start');
+  code = async (context) => [await undoable(context, 'a'), JSON.parse('bug')];
+  await topology.advance(2 * HOUR);
+  await send('go');
+  assert.match((await problems()).join(), /already passed: SyntaxError/);
+  code = good;
+  await topology.redrive('flow');
+  assert.equal([await result(), calls, await problems()], [[1, 'late'], ['a'], []]);
+});
+
+t(
+  'after a rename, an error at a new point fails the run, also when it is retried, and needs no attention',
+  async () => {
+    const named =
+      (name: string): Run =>
+      async ({ step, sleep }) => {
+        await step(name, () => {});
+        await sleep('pause', HOUR);
+        throw new NonRetryableError('declined');
+      };
+    await open(named('old'));
+    await send('start');
+    code = named('new');
+    assert.is(await result(), 'failed');
+    await retryRun(topology, 'flow', 'k');
+    assert.equal([(await state()).status, await problems()], ['failed', []]);
+  },
+);
+
+t('retryRun keeps results and the winners of races, and gives only undone steps new ids', async () => {
+  await open(async ({ step, sleep }) => {
+    await step('kept', ({ id }) => calls.push(id));
+    const winner = await Promise.race([step('undone', ({ id }) => calls.push(id), { undo() {} }), sleep('limit', 1)]);
+    await sleep('pause', 2);
+    await step('failed', ({ id }) => assert.ok(calls.push(id) > 3), { attempts: 1 });
+    return winner;
+  });
+  assert.equal([await result(), (await problems()).length], ['failed', 1]);
+  await retryRun(topology, 'flow', 'k');
+  assert.equal([await result(), calls.map((id) => calls.indexOf(id)), await problems()], [4, [0, 1, 2, 3, 2], []]);
+  assert.match(String(await retryRun(topology, 'flow', 'k').catch(String)), /is done/);
+});
+
+t("a child's failure cancels its sibling, and retryRun continues both", async () => {
+  let isBroken = true;
+  await open(async ({ key, call, step, sleep }) => {
+    const child = (partitionkey: string) =>
+      call(partitionkey, 'in', { type: 'start', partitionkey }, { cancelWith: 'cancel' });
+    if (key === 'k') return await Promise.all(['bad', 'slow'].map(child));
+    await (key === 'slow' ? sleep('pause', HOUR) : step('work', () => assert.ok(!isBroken), { attempts: 1 }));
+    return key;
+  });
+  assert.equal([await result(), (await state('slow')).status], ['failed', 'cancelled']);
+  isBroken = false;
+  await retryRun(topology, 'flow', 'k');
+  assert.equal(await result(), ['bad', 'slow']);
+});
+
+t('after a failure, map starts no more, and waits for the running items', async () => {
+  await open(({ map, step, sleep }) =>
+    map(
+      [1, 2, 3],
+      (n) => sleep(`${n}`, n).then(() => step(`${n}`, () => assert.ok(calls.push(`${n}`) > 1), { attempts: 1 })),
+      { concurrency: 2 },
+    ),
+  );
+  assert.equal([await result(), calls], ['failed', ['1', '2']]);
+});
+
+t('a cancel from an hour before the start does not count', async () => {
+  await open((context) => undoable(context, 'a'));
+  await send('cancel');
+  await topology.advance(HOUR);
+  assert.is(await result(), 1);
+  assert.match(topology.lines.join('\n'), /counts for an hour at most/);
+});
+
+t('a large run shows its newest steps, and a repair keeps the others', async () => {
+  await open(async ({ step, waitFor }) => {
+    const large = await step('large', () => 'x'.repeat(2 << 20));
+    const ones = await Promise.all(Array.from({ length: 450 }, (_, n) => step(`${n}`, () => 1)));
+    await waitFor('go');
+    return large.length + ones.reduce((a, b) => a + b);
+  });
+  await send('start');
+  const run = await state();
+  assert.equal([run.stepsLeftOut, run.steps.length], [1, 451]);
+  await topology.setState(
+    'flow',
+    'k',
+    { state: { ...run, steps: run.steps.map((one, n) => (n === 0 ? { ...one, result: 51 } : one)) } },
+    { ifState: run },
+  );
+  await send('go');
+  assert.is(await result(), (2 << 20) + 500);
+});
+
+t('a run of data format 6 with as many steps as fitted finishes its backoff, with the same id', async () => {
+  await open(async ({ step }) => {
+    for (let n = 0; n < 2400; n += 1) await step('a', () => calls.push('again'));
+    return await step('支払い', ({ id, attempt }) => [id, attempt, topology.clock.now()]);
+  });
+  const [startedAtMs, at] = [topology.clock.now(), topology.clock.now() + HOUR];
+  const done = Array.from({ length: 2400 }, (_, n) => ({
+    name: 'a',
+    nth: n + 1,
+    status: 'done',
+    startedAtMs,
+    attempts: 1,
+    endedAtMs: startedAtMs,
+  }));
+  const steps = [...done, { name: '支払い', status: 'pending', startedAtMs, attempts: 2, error: 'no', dueAtMs: at }];
+  const old = {
+    workflow: 'flow',
+    status: 'running',
+    id: 'abc',
+    event: { type: 'start' },
+    steps,
+    early: [],
+    callers: [],
+  };
+  await topology.setState('flow', 'k', { state: old, timers: { continue: { at, data: at } } }, { raw: true });
+  await send('start');
+  assert.equal(await state(), old);
+  assert.equal([await result(), calls], [['abc:step:1:支払い', 3, at], []]);
+});
+
+t.run();
