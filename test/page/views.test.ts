@@ -12,6 +12,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 const CHILDREN = 100_000;
 const VIEWS = [
   'pipelines',
+  'runs',
   'topics',
   'groups',
   'letters',

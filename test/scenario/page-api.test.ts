@@ -15,6 +15,7 @@ api.before(async () => {
     config: {
       ensemble: { replicas: 1, clientPort: 0, inMemory: true, ui: { port: 0, password: PASSWORD } },
       znodes: { '/greeting': 'hello' },
+      pipelines: [{ name: 'orders', topic: 'orders', propagator: 'log' }],
     },
     log: (_, text) => lines.push(text),
     onReady: ({ page }) => {
@@ -65,6 +66,7 @@ api('says what is wrong with a request', async () => {
     ['znodes.write', '{"path"', 400],
     ['znodes.write', '[]', 400],
     ['znodes.write', '{"path":7}', 400],
+    ['events.produce', '{"topic":"orders","events":[{"type":"placed","time":"noon"}]}', 400],
     ['nothing.here', '{}', 404],
   ] as const) {
     const response = await post(name, body);

@@ -19,7 +19,7 @@
  */
 
 import { LabelIndex } from '../labels/label-index.ts';
-import { PROBLEM_LABEL } from '../labels/labels.ts';
+import { type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
 import { type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
 import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, taskIn } from '../tasks/task-record.ts';
@@ -70,6 +70,8 @@ export interface PartitionCounts {
   bytes: number;
   /** Keys with the label `problem`. */
   problems?: number;
+  /** Keys whose label `status` is `failed`. */
+  failed?: number;
   tasks?: TaskCounts;
   /** Waiting events with a rank. */
   backlog?: { events: number; bytes: number };
@@ -333,13 +335,14 @@ export class KeyStore {
   #relabel(key: string, home: StoredKey | null, next: StoredKey | null): void {
     const [before, after] = [labelsOf(home?.text ?? null), labelsOf(next?.text ?? null)];
     this.labels.update(key, before, after);
-    if (home !== null && before?.[PROBLEM_LABEL] !== undefined) this.#countProblem(home, -1);
-    if (next !== null && after?.[PROBLEM_LABEL] !== undefined) this.#countProblem(next, 1);
+    if (home !== null && before !== undefined) this.#countLabels(home, before, -1);
+    if (next !== null && after !== undefined) this.#countLabels(next, after, 1);
   }
 
-  #countProblem({ partition }: StoredKey, sign: 1 | -1): void {
+  #countLabels({ partition }: StoredKey, labels: Labels, sign: 1 | -1): void {
     const counts = this.#countsOf(partition);
-    counts.problems = (counts.problems ?? 0) + sign;
+    if (labels[PROBLEM_LABEL] !== undefined) counts.problems = (counts.problems ?? 0) + sign;
+    if (labels.status === 'failed') counts.failed = (counts.failed ?? 0) + sign;
   }
 
   #applyWaiting({ partition, id, text }: Extract<StoreRecord, { type: 'waiting' }>): void {

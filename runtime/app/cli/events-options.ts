@@ -30,6 +30,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareFlow(events, run);
   declareParked(events, run);
   declareState(events, run);
+  declareRuns(events, run);
   declareDeadLetters(events, run);
   declareLosses(events, run);
   declareForget(events, run);
@@ -262,6 +263,32 @@ function declareState(events: Command, run: RunCommand): void {
   ofState('import-state', 'set keys from JSON lines on stdin, as export-state prints them')
     .addHelpText('after', examples('threadkeeper events import-state carts < carts.jsonl'))
     .action(run(async () => (await import('./events/set-state.ts')).importState));
+}
+
+function declareRuns(events: Command, run: RunCommand): void {
+  const runs = events.command('runs').description('list, count and retry the runs of a workflow');
+  const ofRuns = (name: string, description: string): Command =>
+    askingCommand(runs, name, description)
+      .argument('<PIPELINE>', 'name of a pipeline whose handler is a workflow')
+      .option('--prefix <P>', 'only runs whose key starts with P');
+  const statuses = ['running', 'failed', 'done', 'cancelled', 'not-started'];
+  ofRuns('list', 'list runs in key order, with what each waits for or why it has failed')
+    .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(statuses))
+    .option('--after <K>', 'only keys after K, for the next page')
+    .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
+    .addHelpText('after', examples('threadkeeper events runs list orders --status failed'))
+    .action(run(async () => (await import('./events/runs.ts')).printRuns));
+  ofRuns('count', 'count runs by status').action(run(async () => (await import('./events/runs.ts')).countRuns));
+  ofRuns('retry', 'continue failed runs: their failed and undone steps run again')
+    .addOption(
+      new Option('--key <K>', 'only this run; it may also be one that waits for a redrive').conflicts([
+        'prefix',
+        'all',
+      ]),
+    )
+    .option('--all', 'all failed runs')
+    .addHelpText('after', examples('threadkeeper events runs retry orders --prefix acme/'))
+    .action(run(async () => (await import('./events/runs.ts')).retryRuns));
 }
 
 function declareDeadLetters(events: Command, run: RunCommand): void {

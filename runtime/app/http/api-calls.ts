@@ -10,7 +10,9 @@
 
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
-import { isOutcome, messageOf } from '../../../core/kit/errors.ts';
+import { EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import { RequestError } from '../../../core/events/results/reply.ts';
+import { ConfigError, isOutcome, messageOf } from '../../../core/kit/errors.ts';
 import type { AdminRequests, RequestDescription } from '../../ensemble/admin/admin-requests.ts';
 import { readVersion } from '../../ensemble/admin/server-version.ts';
 import { CALLER_HEADER, THIS_PROCESS } from '../remote/messages.ts';
@@ -96,7 +98,9 @@ export function statusOf(error: unknown): number {
   if (isOutcome(error, 'BAD_VERSION', 'NODE_EXISTS', 'NOT_EMPTY')) return 409;
   const code = error instanceof Error && 'code' in error ? error.code : null;
   if (code === 'UNKNOWN_REQUEST') return 404;
-  return error instanceof TypeError || error instanceof RangeError || isOutcome(error, 'BAD_ARGUMENTS') ? 400 : 500;
+  if (error instanceof RequestError && error.reason === 'conflict') return 409;
+  const isInvalid = [TypeError, RangeError, EventFormatError, ConfigError].some((kind) => error instanceof kind);
+  return isInvalid || isOutcome(error, 'BAD_ARGUMENTS') ? 400 : 500;
 }
 
 /** The requests for other programs, as OpenAPI 3.1. */

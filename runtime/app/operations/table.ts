@@ -15,7 +15,7 @@ import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fiel
 
 const pipeline = text();
 const key = text();
-const page = {
+export const page = {
   prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
   after: optional(text()),
   limit: number({ min: 1, max: PAGE_KEYS_MAX, whole: true, otherwise: 100 }),

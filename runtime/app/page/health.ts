@@ -15,8 +15,8 @@ export interface Finding {
   readonly detail: string;
   /** What to do about it; null: the detail says it all. */
   readonly advice: string | null;
-  /** The tab of the pipeline's view that lists the events. */
-  readonly tab?: 'running' | 'retrying' | 'parked' | 'failed';
+  /** The tab of the pipeline's view that lists the events or keys. */
+  readonly tab?: 'running' | 'retrying' | 'parked' | 'failed' | 'problems';
 }
 
 export interface PipelineFacts extends PipelineStatus {
@@ -112,8 +112,8 @@ function ofKeys({ name, problemKeys = 0 }: PipelineFacts, { processes = [] }: Ru
     reported.reduce((sum, one) => sum + one, 0),
   );
   if (keys === 0) return [];
-  const detail = `${count(keys, 'key')} ${keys === 1 ? 'has' : 'have'} the label problem`;
-  return [warn('Keys with problems', detail, `List them: threadkeeper events state ${name} --where problem`)];
+  const detail = `${count(keys, 'key')} ${keys === 1 ? 'needs' : 'need'} attention`;
+  return [{ ...warn('Keys with problems', detail), tab: 'problems' }];
 }
 
 function ofTopic({ topic }: PipelineFacts, { damaged = [], pipelines }: RuntimeStatus): readonly Finding[] {

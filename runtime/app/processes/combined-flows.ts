@@ -62,6 +62,7 @@ export function stallLines(
     lateTimers,
     generatorProblem,
     problemKeys = 0,
+    failedKeys = 0,
     tenants = [],
     readAheadProblem,
     tasks,
@@ -78,6 +79,8 @@ export function stallLines(
   for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
   if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
   for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
+  if (failedKeys > 0)
+    lines.push(`${name}${where}: ${failedKeys === 1 ? '1 key has' : `${failedKeys} keys have`} the status failed`);
   if (problemKeys > 0)
     lines.push(
       `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,

@@ -11,6 +11,7 @@ import { type BATCH_REQUESTS, OPERATION_REQUESTS } from './operation-requests.ts
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
+import { RUN_REQUESTS } from './run-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
 export { REPLICA_REQUESTS };
@@ -20,6 +21,7 @@ export type CommandRequests = typeof REPLICA_REQUESTS &
   typeof EVENT_REQUESTS &
   typeof PIPELINE_REQUESTS &
   typeof KEY_REQUESTS &
+  typeof RUN_REQUESTS &
   typeof CONFIG_REQUESTS &
   typeof BACKUP_REQUESTS &
   typeof LOSS_REQUESTS &
@@ -34,6 +36,7 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     EVENT_REQUESTS,
     PIPELINE_REQUESTS,
     KEY_REQUESTS,
+    RUN_REQUESTS,
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,
     LOSS_REQUESTS,

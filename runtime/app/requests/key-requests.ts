@@ -1,22 +1,33 @@
 /** The requests of the key's screen: finding a key, and what each pipeline has of it now. */
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
+import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
+import { type Labels, PROBLEM_LABEL } from '../../../core/events/labels/labels.ts';
 import { matches } from '../../../core/events/results/redrive.ts';
 import type { KeyTimer } from '../../../core/events/state/key-record.ts';
+import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
-import { derived, number, text } from '../../../core/kit/fields.ts';
+import { derived, flag, number, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/keys/timelines.ts';
+import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
+import { plain } from './operation-requests.ts';
 
 const TIMERS_MAX = 100;
 const LETTERS_MAX = 20;
+const PREVIEW_CHARS = 200;
 
 /** What one pipeline has of a key. */
 export interface KeyPart {
   readonly pipeline: string;
   readonly hasState: boolean;
+  /** Whether the key has a state, timers, labels, entries or tasks. */
+  readonly isStored: boolean;
+  readonly hasEntries: boolean;
+  readonly hasTasks: boolean;
   readonly state?: unknown;
+  readonly labels?: Labels | undefined;
   readonly timers: readonly KeyTimer[];
   /** Its newest dead letters that were neither redriven nor discarded. */
   readonly letters: readonly DeadLetter[];
@@ -28,6 +39,14 @@ export interface KeyReport {
   readonly parts: readonly KeyPart[];
 }
 
+export interface EntryPreview {
+  readonly name: string;
+  /** The beginning of the value's JSON. */
+  readonly preview: string;
+}
+
+const ofKey = { pipeline: text(), key: text() };
+
 export const KEY_REQUESTS = {
   'keys.search': answered(
     'read',
@@ -37,7 +56,7 @@ export const KEY_REQUESTS = {
       const found = new Set(await pipelines.keysWithTimeline(prefix, limit));
       for (const { key } of pipelines.parked()) if (key?.startsWith(prefix)) found.add(key);
       for (const { name } of pipelines.config.pipelines.filter((one) => pipelines.hasState(one.name)))
-        for await (const { key } of host.states(name, { prefix, limit })) found.add(key);
+        for await (const { key } of host.states(name, { prefix, limit, raw: true })) found.add(key);
       return [...found].sort().slice(0, limit);
     },
   ),
@@ -58,15 +77,56 @@ export const KEY_REQUESTS = {
     const parts = await Promise.all(config.pipelines.map(({ name }) => partOf(host, name, key)));
     return { keepMs: config.timeline?.keepMs ?? 0, parts };
   }),
+  'keys.problems': answered('read', { pipeline: text(), ...page }, async ({ pipeline, ...range }, { host }) => {
+    const request = { ...range, where: { [PROBLEM_LABEL]: true } as const, raw: true };
+    const { entries, next } = await host.pipelines.keysOf(pipeline).entries(request);
+    return { entries: entries.map(({ key, labels }) => ({ key, problem: labels?.[PROBLEM_LABEL] })), next };
+  }),
+  'keys.tasks': plain('tasks', ({ entries, next }) => ({ entries: entries.map(({ data: _, ...task }) => task), next })),
+  'keys.entries': answered(
+    'read',
+    { ...ofKey, ...page, reverse: flag(false) },
+    ({ pipeline, key, after, ...range }, { host }) =>
+      host.pipelines.keysOf(pipeline).query((records) => {
+        const { entries, next } = new StoredEntries(records, key).page({ ...range, after: after ?? undefined });
+        return {
+          entries: entries.map(({ name, value }): EntryPreview => ({ name, preview: value.slice(0, PREVIEW_CHARS) })),
+          next,
+        };
+      }),
+  ),
+  'keys.entry': answered('read', { ...ofKey, name: text() }, ({ pipeline, key, name }, { host }) =>
+    host.pipelines.keysOf(pipeline).query((records) => ({ json: new StoredEntries(records, key).text(name) })),
+  ),
 } satisfies AdminRequestGroup<Runtime>;
 
-async function partOf({ pipelines }: Runtime, pipeline: string, key: string): Promise<KeyPart> {
+/** A key as it is stored, without its handler's view. */
+export async function storedKeyOf(
+  { pipelines }: Runtime,
+  pipeline: string,
+  key: string,
+): Promise<KeyEntry | undefined> {
+  const { entries } = await pipelines.keysOf(pipeline).entries({ prefix: key, after: null, limit: 1, raw: true });
+  return entries.find((one) => one.key === key);
+}
+
+async function partOf(host: Runtime, pipeline: string, key: string): Promise<KeyPart> {
+  const { pipelines } = host;
   const letters = pipelines
     .deadLetters(pipeline)
     .filter((letter) => matches({ key }, letter))
     .slice(-LETTERS_MAX);
-  if (!pipelines.hasState(pipeline)) return { pipeline, hasState: false, timers: [], letters };
-  const keys = pipelines.keysOf(pipeline);
-  const [state, timers] = await Promise.all([keys.stateOf(key), keys.timers({ key, limit: TIMERS_MAX })]);
-  return { pipeline, hasState: true, state, timers, letters };
+  const hasState = pipelines.hasState(pipeline);
+  const stored = hasState ? await storedKeyOf(host, pipeline, key) : undefined;
+  return {
+    pipeline,
+    hasState,
+    isStored: stored !== undefined,
+    hasEntries: stored?.hasEntries === true,
+    hasTasks: stored?.hasTasks === true,
+    state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
+    labels: stored?.labels,
+    timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
+    letters,
+  };
 }

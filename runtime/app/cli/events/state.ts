@@ -86,7 +86,7 @@ export async function printState(pipeline: string, flags: KeyFlags): Promise<num
       if (isShown && found.push(one) > flags.limit) break;
     }
     const hasLabels = found.some(({ labels }) => labels !== undefined);
-    print(
+    printRows(
       found,
       flags,
       {
@@ -144,7 +144,7 @@ export async function printEntries(pipeline: string, flags: KeyFlags & { readonl
     for await (const one of listPages((page) => perform(client, 'entries', { pipeline, key, reverse, ...page }), range))
       found.push(one);
     const advice = `continue with --after ${JSON.stringify(found[limit - 1]?.name)}`;
-    print(
+    printRows(
       found,
       flags,
       { heads: ['name', 'value'], cells: ({ name, value }) => [name, JSON.stringify(value)] },
@@ -165,7 +165,12 @@ export async function printTasks(pipeline: string, flags: KeyFlags & { readonly 
       atMs ? new Date(atMs).toISOString() : '-',
       failure,
     ];
-    print(found, flags, { heads: ['task', 'status', 'attempt', 'time', 'last failure'], cells }, 'use export-state');
+    printRows(
+      found,
+      flags,
+      { heads: ['task', 'status', 'attempt', 'time', 'last failure'], cells },
+      'use export-state',
+    );
     return ExitCode.ok;
   });
 }
@@ -178,7 +183,7 @@ export async function printTimers(pipeline: string, flags: KeyFlags): Promise<nu
   return await asking(flags.clientPort, async (client) => {
     const found: TimerOfKey[] = [];
     for await (const one of askStream(client, 'pipelines.timers', paramsOf(pipeline, flags))) found.push(one);
-    print(found, flags, {
+    printRows(found, flags, {
       heads: ['due', 'key', 'timer', 'data'],
       cells: ({ atMs, key, name, data }) => [new Date(atMs).toISOString(), key, name, JSON.stringify(data) ?? '-'],
     });
@@ -191,9 +196,9 @@ function paramsOf(pipeline: string, { key, limit }: KeyFlags) {
   return { pipeline, key, limit: limit + 1 };
 }
 
-function print<Row>(
+export function printRows<Row>(
   found: readonly Row[],
-  { json, limit }: KeyFlags,
+  { json, limit }: Pick<KeyFlags, 'json' | 'limit'>,
   { heads, cells }: { readonly heads: readonly string[]; readonly cells: (row: Row) => readonly string[] },
   advice = 'choose a --key',
 ): void {

@@ -1,6 +1,7 @@
 /** `threadkeeper events timeline`: prints what happened to a key, oldest first. */
 
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { type AskFlags, asking, askStream } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';
@@ -43,21 +44,45 @@ export function timelineRows(entries: readonly TimelineEntry[]): string[][] {
 }
 
 function cellsOf(entry: TimelineEntry, state: string): string[] {
-  const { atMs, pipeline, event, outcome, attempts, reason, error, emitted, labels, entries } = entry;
+  const { atMs, pipeline, event, outcome, attempts, reason, error, emitted, labels } = entry;
   const details = [
     reason,
     error && `error: ${error}`,
-    state,
-    labels && `labels: ${labelsText(labels)}`,
-    entries !== undefined &&
-      `entries: ${shorten(entries?.map(({ name, value }) => (value === null ? `${name} deleted` : name)).join(', ') ?? 'all deleted', CHANGES_SHOWN_MAX)}`,
+    ...(isRun(entry) ? describeRun(entry) : [state, labels && `labels: ${labelsText(labels)}`, describeEntries(entry)]),
     emitted.length > 0 && `emitted to ${[...new Set(emitted.map(({ topic }) => topic))].join(', ')}`,
   ];
-  const what = event.timer === undefined ? event.type : `timer ${event.timer}`;
+  const what =
+    event.timer !== undefined ? `timer ${event.timer}` : event.task !== undefined ? `task ${event.task}` : event.type;
   return [new Date(atMs).toISOString(), pipeline, what, outcome, String(attempts), details.filter(Boolean).join('; ')];
 }
 
-/** A long state, such as a workflow's run, begins the same way in every row, so its row shows what has changed. */
+function describeEntries({ entries }: TimelineEntry): string {
+  if (entries === undefined) return '';
+  const names = entries?.map(({ name, value }) => (value === null ? `${name} deleted` : name));
+  return `entries: ${shorten(names?.join(', ') ?? 'all deleted', CHANGES_SHOWN_MAX)}`;
+}
+
+function isRun({ labels, state }: TimelineEntry): boolean {
+  return labels?.workflow !== undefined && Array.isArray(propertiesOf(state).callers);
+}
+
+/** A run's steps are entries. Its state is mostly bookkeeping. */
+function describeRun({ entries, labels = {} }: TimelineEntry): string[] {
+  const steps = (entries ?? []).filter(({ name, value }) => name.startsWith('step/') && value !== null);
+  const changes = steps.map(({ value, isCut }) => {
+    // A large step is cut, but begins with its name and status.
+    const start = isCut && /"name":"(?<name>(?:[^"\\]|\\.)*)".*?"status":"(?<status>\w+)"/.exec(String(value))?.groups;
+    const { name = 'a step', status = 'changed', error, undo } = propertiesOf(start ?? value);
+    if (undo !== undefined) return `${name} undo ${propertiesOf(undo).status}`;
+    return `${name} ${status}${status === 'failed' && error !== undefined ? ` (${error})` : ''}`;
+  });
+  return [
+    changes.length === 0 ? '' : `steps: ${shorten(changes.join(', '), CHANGES_SHOWN_MAX)}`,
+    `run: ${labels.status}`,
+  ];
+}
+
+/** A long state begins the same way in every row, so its row shows what has changed. */
 function describeState(state: unknown, before: unknown): string {
   const text = JSON.stringify(state);
   if (text.length <= STATE_SHOWN_MAX || !isNested(state) || !isNested(before))

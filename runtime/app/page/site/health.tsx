@@ -8,7 +8,7 @@ import { linkTo } from './route.js';
 import { Badge, countText, type Tone } from './widgets.js';
 
 interface Verdict {
-  readonly tone: Tone;
+  readonly tone: Exclude<Tone, 'busy'>;
   readonly label: string;
 }
 
@@ -47,10 +47,10 @@ export function summaryOf(dashboard: Dashboard): Verdict & { readonly headline: 
 }
 
 export function verdictOf(pipeline: PipelineCard): Verdict {
-  const { findings, rate, inFlight, lag, generator } = pipeline;
+  const { findings, rate, inFlight, lag, generator, tasks } = pipeline;
   const [worst] = findings;
   if (worst !== undefined) return { tone: worst.level, label: worst.label };
-  const isBusy = isReader(pipeline) ? rate || inFlight || lag : generator === 'running';
+  const isBusy = isReader(pipeline) ? rate || inFlight || lag || tasks?.running : generator === 'running';
   return isBusy ? { tone: 'good', label: 'Running' } : { tone: 'quiet', label: 'Idle' };
 }
 
@@ -77,6 +77,11 @@ export function Findings({ findings }: { readonly findings: readonly NamedFindin
               </>
             )}
             <b>{label}:</b> {detail}
+            {tab === 'problems' && pipeline !== undefined && (
+              <small>
+                <a href={linkTo('pipelines', { name: pipeline, tab })}>Show these keys</a>
+              </small>
+            )}
             {advice !== null && <small>{advice}</small>}
           </p>
         </li>

@@ -5,6 +5,8 @@ import type { JSX } from 'preact';
 const PATHS = {
   brand: 'M3.5 2h9M3.5 14h9M5 2v12M11 2v12M5 6.5l6-2M5 9l6-2M5 11.5l6-2',
   pipelines: 'M1.5 6h4v4h-4zM10.5 2h4v4h-4zM10.5 10h4v4h-4zM5.5 8H8M10.5 4H8v8h2.5',
+  runs: 'M2 4l1.3 1.3L5.6 2.7M8 4h6M2 8.5l1.3 1.3l2.3-2.6M8 8.5h6M3.2 13h.8M8 13h6',
+  label: 'M2 2h5.5l6.5 6.5L8.5 14L2 7.5zM5 5h.1',
   topics: 'M1.5 4.5h13v7h-13zM5 4.5v7M8 4.5v7M11 4.5v7',
   groups:
     'M6 7.5a2.5 2.5 0 1 0 0-5a2.5 2.5 0 0 0 0 5M1.5 13.5a4.5 3.5 0 0 1 9 0M11 3a2.4 2.4 0 0 1 0 4.2M12.5 10.3a3.5 3.5 0 0 1 2 3.2',

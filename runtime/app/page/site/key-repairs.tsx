@@ -1,45 +1,11 @@
 /** The changes that the key's screen offers. Each asks first, and shows a refusal in its dialog. */
 
-import type { ComponentChildren, JSX } from 'preact';
+import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EraseResult } from '#core/events/erase/erase-plan.js';
 import { ask, type Params, TypedJson } from './api.js';
 import { useAnswer } from './requests.js';
-import { Action, countText, Dialog, Loading, Problem, TextArea } from './widgets.js';
-
-interface RepairProps {
-  readonly label: string;
-  /** The label of the confirming button. Default: `label`. */
-  readonly confirm?: string;
-  readonly kind?: 'main' | 'danger';
-  readonly act: () => Promise<unknown>;
-  readonly onOpen?: () => void;
-  /** What it will do. */
-  readonly children: ComponentChildren;
-}
-
-export function Repair({ label, confirm = label, kind = 'main', act, onOpen, children }: RepairProps): JSX.Element {
-  const [isOpen, setOpen] = useState(false);
-  const open = (): void => {
-    onOpen?.();
-    setOpen(true);
-  };
-  return (
-    <>
-      <button type="button" class="small" onClick={open}>
-        {label}
-      </button>
-      {isOpen && (
-        <Dialog title={label} onClose={() => setOpen(false)}>
-          <div class="consequence">{children}</div>
-          <Action kind={kind} act={() => act().then(() => setOpen(false))}>
-            {confirm}
-          </Action>
-        </Dialog>
-      )}
-    </>
-  );
-}
+import { countText, Loading, Problem, Repair, TextArea } from './widgets.js';
 
 export function EditState({
   pipeline,
@@ -84,7 +50,8 @@ export function Erase({ name, all }: { readonly name: string; readonly all: read
       onOpen={() => setSpared([])}
     >
       <p>
-        This removes the state, timers, events, dead letters and timeline of <b>{name}</b>. You cannot undo it.
+        This removes the state, timers, tasks, entries, events, dead letters and timeline of <b>{name}</b>. You cannot
+        undo it.
       </p>
       {all.length > 1 && (
         <fieldset>

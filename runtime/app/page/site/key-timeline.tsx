@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import { Icon, type IconName } from './icons.js';
-import { isRun, RunChanges } from './key-run.js';
+import { isStoredRun, RunChanges } from './key-run.js';
 import { linkTo } from './route.js';
 import { Badge, countText, durationText, type Tone } from './widgets.js';
 
@@ -20,16 +20,18 @@ const OUTCOMES: Readonly<Record<TimelineEntry['outcome'], readonly [tone: Tone, 
   waiting: ['quiet', 'dots', 'Waiting'],
   retrying: ['warn', 'dots', 'Retrying'],
   parked: ['bad', 'dots', 'Parked'],
-  running: ['good', 'dots', 'Running'],
+  running: ['busy', 'dots', 'Running'],
 };
 
-export function titleOf({ event, outcome, state }: TimelineEntry): string {
-  if (outcome === 'set') return 'State or timers set';
-  if (event.timer !== undefined && isRun(state)) return 'Workflow continued';
+export function titleOf({ event, outcome, state, timers }: TimelineEntry): string {
+  if (outcome === 'set')
+    return isStoredRun(state) && timers?.some(({ name }) => name === 'retry') ? 'Retry requested' : 'Key edited';
+  if ((event.timer ?? event.task) !== undefined && isStoredRun(state)) return 'Workflow continued';
+  if (event.type === 'threadkeeper.task') return event.task === undefined ? 'Task ended' : `Task ${event.task} ended`;
   return event.type === 'threadkeeper.timer' ? `Timer ${event.timer ?? ''}`.trim() : event.type;
 }
 
-type Before = Pick<TimelineEntry, 'state' | 'timers' | 'isCut'>;
+type Before = Pick<TimelineEntry, 'state' | 'timers' | 'isCut' | 'labels'>;
 
 interface TimelineProps {
   /** Oldest first. */
@@ -118,7 +120,7 @@ function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
             {error}
           </p>
         )}
-        {entry.state !== undefined && <Changes entry={entry} before={before} isWhole={isWhole} />}
+        <Changes entry={entry} before={before} isWhole={isWhole} />
         {emitted.map((one) => (
           <p key={one.id} class="effect">
             <Icon name="arrow" /> Emitted to{' '}
@@ -138,9 +140,60 @@ function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
   );
 }
 
-function Changes({ entry, before, isWhole }: Omit<EntryProps, 'isMarked'>): JSX.Element {
+function Changes(props: Omit<EntryProps, 'isMarked'>): JSX.Element {
+  const { entry, before } = props;
+  if (isStoredRun(entry.state) && entry.outcome !== 'set') return <RunChanges before={before?.state} entry={entry} />;
+  const labels = entry.state === undefined ? [] : changesOf(before?.labels ?? {}, entry.labels ?? {}, '');
+  return (
+    <>
+      {entry.state !== undefined && <StateChanges {...props} />}
+      <EntryChanges entry={entry} />
+      {labels.map(({ path, to }) => (
+        <p key={path} class="effect">
+          <Icon name="label" /> Label <b>{path}</b> {to === undefined ? 'removed' : `is ${to}`}
+        </p>
+      ))}
+    </>
+  );
+}
+
+function EntryChanges({ entry: { entries = [], moreEntries } }: Pick<EntryProps, 'entry'>): JSX.Element {
+  if (entries === null)
+    return (
+      <p class="effect">
+        <Icon name="cross" /> All entries deleted
+      </p>
+    );
+  const rows = entries.map(({ name, value, isCut }) => (
+    <li key={name}>
+      <code class="quiet">entry {name}</code>
+      <code>{value === null ? 'deleted' : <ins>{isCut ? shortened(String(value)) : excerptOf(value)}</ins>}</code>
+    </li>
+  ));
+  return (
+    <>
+      <ChangeList rows={rows} />
+      {moreEntries !== undefined && <p class="effect">and {countText(moreEntries, 'more change')} of entries</p>}
+    </>
+  );
+}
+
+function ChangeList({ rows }: { readonly rows: readonly JSX.Element[] }): JSX.Element {
+  return (
+    <>
+      {rows.length > 0 && <ul class="changes">{rows.slice(0, CHANGES_MAX)}</ul>}
+      {rows.length > CHANGES_MAX && (
+        <details>
+          <summary>{countText(rows.length - CHANGES_MAX, 'more change')}</summary>
+          <ul class="changes">{rows.slice(CHANGES_MAX)}</ul>
+        </details>
+      )}
+    </>
+  );
+}
+
+function StateChanges({ entry, before, isWhole }: Omit<EntryProps, 'isMarked'>): JSX.Element {
   const { state, timers = [], atMs, event, isCut } = entry;
-  if (isRun(state) && entry.outcome !== 'set') return <RunChanges before={before?.state} run={state} />;
   // Without the state before it, only the result is known.
   const isComparable = before === undefined ? isWhole : before.isCut !== true;
   const changes = isCut
@@ -149,20 +202,16 @@ function Changes({ entry, before, isWhole }: Omit<EntryProps, 'isMarked'>): JSX.
   const had = before?.timers ?? [];
   const set = timers.filter((one) => !had.some(({ name, atMs: dueMs }) => name === one.name && dueMs === one.atMs));
   const gone = had.filter(({ name }) => name !== event.timer && !timers.some((one) => one.name === name));
-  const list = (some: readonly Change[]) => (
-    <ul class="changes">
-      {some.map(({ path, from, to }, index) => (
-        <li key={index}>
-          <code class="quiet">{path || 'state'}</code>
-          <code>
-            {from !== undefined && <del>{excerptOf(from)}</del>}
-            {from !== undefined && to !== undefined && ' → '}
-            {to !== undefined && (isComparable ? <ins>{excerptOf(to)}</ins> : excerptOf(to))}
-          </code>
-        </li>
-      ))}
-    </ul>
-  );
+  const rows = changes.map(({ path, from, to }, index) => (
+    <li key={index}>
+      <code class="quiet">{path || 'state'}</code>
+      <code>
+        {from !== undefined && <del>{excerptOf(from)}</del>}
+        {from !== undefined && to !== undefined && ' → '}
+        {to !== undefined && (isComparable ? <ins>{excerptOf(to)}</ins> : excerptOf(to))}
+      </code>
+    </li>
+  ));
   return (
     <>
       {isCut && (
@@ -171,13 +220,7 @@ function Changes({ entry, before, isWhole }: Omit<EntryProps, 'isMarked'>): JSX.
           <pre>{String(state)}…</pre>
         </details>
       )}
-      {changes.length > 0 && list(changes.slice(0, CHANGES_MAX))}
-      {changes.length > CHANGES_MAX && (
-        <details>
-          <summary>{countText(changes.length - CHANGES_MAX, 'more change')}</summary>
-          {list(changes.slice(CHANGES_MAX))}
-        </details>
-      )}
+      <ChangeList rows={rows} />
       {set.map(({ name, atMs: dueMs }) => (
         <p key={name} class="effect">
           <Icon name="schedules" /> Timer <b>{name}</b> due{' '}
@@ -228,6 +271,9 @@ function isObject(value: unknown): value is object {
 
 function excerptOf(value: unknown): string {
   // With spaces, a long value wraps between its fields.
-  const text = JSON.stringify(value, null, 1).replace(/\n */g, ' ');
+  return shortened(JSON.stringify(value, null, 1).replace(/\n */g, ' '));
+}
+
+function shortened(text: string): string {
   return text.length > 300 ? `${text.slice(0, 300)}…` : text;
 }

@@ -1,4 +1,4 @@
-/** The key's screen: what needs attention, the timeline across all pipelines, and the state and timers now. */
+/** The key's screen: what needs attention, the timeline across all pipelines, and what each has of the key now. */
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -8,18 +8,26 @@ import type { PipelineCard } from '#runtime/app/page/dashboard.js';
 import type { KeyPart, KeyReport } from '#runtime/app/requests/key-requests.js';
 import { ask } from './api.js';
 import { Icon } from './icons.js';
-import { EditState, Erase, Repair } from './key-repairs.js';
-import { isRun, Run } from './key-run.js';
+import { Part } from './key-part.js';
+import { Erase } from './key-repairs.js';
+import { isRun } from './key-run.js';
 import { Timeline, titleOf } from './key-timeline.js';
 import { useAnswer, usePieces } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
 import { tenantText } from './tenants.js';
-import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem } from './widgets.js';
+import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem, Repair } from './widgets.js';
 
 const LIVE = { everyMs: 1000 };
 const PAGE = 50;
 const LIMIT_MAX = 1000;
+/** Each takes one of the browser's six connections. */
+const STREAMS_MAX = 3;
 const ALL = 'All pipelines';
+/** You cannot cancel these. */
+const OWN_EVENTS = new Map([
+  ['threadkeeper.timer', 'A timer'],
+  ['threadkeeper.task', "A task's outcome"],
+]);
 
 export function KeyView(props: ViewProps): JSX.Element {
   const { key } = props.params;
@@ -45,9 +53,8 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   const past = chosen.answer.filter(({ cursor }) => cursor !== undefined);
   const last = newest.answer.findLast(({ cursor }) => cursor !== undefined);
   const seen = new Set(newest.answer.map((entry) => entry.pipeline));
-  const own = parts.filter(
-    (part) => seen.has(part.pipeline) || part.state !== undefined || part.timers.length + part.letters.length > 0,
-  );
+  const own = parts.filter((part) => seen.has(part.pipeline) || part.isStored || part.letters.length > 0);
+  const streaming = streamingParts(own, cards);
   const older = (): void => (limit < LIMIT_MAX ? setLimit(Math.min(LIMIT_MAX, 2 * limit)) : setBefore(past[0]?.cursor));
   return (
     <div class="key-screen">
@@ -88,12 +95,22 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
           <header>
             <h2>Now</h2>
           </header>
-          {own.map((part) => part.hasState && <Part key={part.pipeline} name={key} part={part} />)}
+          {own.map(
+            (part) =>
+              part.hasState && <Part key={part.pipeline} name={key} part={part} hasStream={streaming.includes(part)} />,
+          )}
           {!own.some(({ hasState }) => hasState) && <p class="card empty">No state or timers.</p>}
         </section>
       </div>
     </div>
   );
+}
+
+function streamingParts(parts: readonly KeyPart[], cards: readonly PipelineCard[]): readonly KeyPart[] {
+  return parts
+    .filter(({ pipeline, hasTasks }) => hasTasks || cards.some(({ name, tasks }) => name === pipeline && tasks))
+    .sort((a, b) => Number(b.hasTasks) - Number(a.hasTasks))
+    .slice(0, STREAMS_MAX);
 }
 
 interface KeyFacts {
@@ -103,39 +120,33 @@ interface KeyFacts {
 
 function Verdict({ present, parts }: KeyFacts): JSX.Element | null {
   const has = (wanted: string): boolean => present.some(({ outcome }) => outcome === wanted);
+  const hasRun = (status: string): boolean => parts.some(({ state }) => isRun(state) && state.status === status);
   const letters = parts.flatMap((part) => part.letters).length;
   if (has('parked')) return <Badge tone="bad">Parked</Badge>;
   if (letters > 0) return <Badge tone="bad">{countText(letters, 'dead letter')}</Badge>;
+  if (hasRun('failed')) return <Badge tone="bad">Failed</Badge>;
+  if (parts.some(({ labels }) => labels?.problem !== undefined)) return <Badge tone="warn">Needs attention</Badge>;
   if (has('retrying')) return <Badge tone="warn">Retrying</Badge>;
-  if (has('running') || parts.some(({ state }) => isRun(state) && state.status === 'running'))
-    return <Badge tone="good">Running</Badge>;
+  if (has('running') || hasRun('running')) return <Badge tone="busy">Running</Badge>;
+  if (parts.some(({ hasTasks }) => hasTasks)) return <Badge tone="busy">Has tasks</Badge>;
   return parts.length === 0 ? null : <Badge tone="quiet">{has('waiting') ? 'Waiting' : 'Idle'}</Badge>;
 }
 
-/** Why the key waits in each pipeline, and its dead letters. */
+/** Why the key waits in each pipeline, its label `problem`, and its dead letters. */
 function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCard[] }): JSX.Element | null {
   const { name: key, present, parts, cards } = props;
-  const items = parts.flatMap(({ pipeline, letters }) => {
+  const items = parts.flatMap(({ pipeline, letters, labels }) => {
     const first = present.find((entry) => entry.pipeline === pipeline);
     const card = cards.find(({ name }) => name === pipeline);
     const holdUp = card?.state === 'paused' ? 'the pipeline is paused' : card?.stall?.detail;
     const ofTenant = first?.reason === undefined ? tenantText(key, card?.tenants) : undefined;
+    const warning = (title: string, detail: string | undefined) =>
+      detail === undefined ? [] : [<Item key={`${pipeline} ${title}`} tone="warn" {...{ pipeline, title, detail }} />];
     return [
       ...(first?.reason === undefined ? [] : [<Waiting key={pipeline} entry={first} />]),
-      ...(first === undefined && holdUp !== undefined
-        ? [<Item key={pipeline} tone="warn" pipeline={pipeline} title="New events wait" detail={holdUp} />]
-        : []),
-      ...(ofTenant === undefined
-        ? []
-        : [
-            <Item
-              key={`${pipeline}/tenant`}
-              tone="warn"
-              pipeline={pipeline}
-              title="Its tenant has a backlog"
-              detail={ofTenant}
-            />,
-          ]),
+      ...warning('New events wait', first === undefined ? holdUp : undefined),
+      ...warning('Its tenant has a backlog', ofTenant),
+      ...warning('Problem', labels?.problem),
       ...letters.map((letter) => (
         <Letter key={`${pipeline}/${fieldsOf(letter).id}`} {...{ pipeline, letter }} name={key} />
       )),
@@ -186,7 +197,7 @@ function Waiting({ entry }: { readonly entry: TimelineEntry }): JSX.Element {
           </Repair>
         </>
       )}
-      {event.type !== 'threadkeeper.timer' && (
+      {!OWN_EVENTS.has(event.type) && (
         <Repair label="Cancel event" kind="danger" act={() => ask('pipelines.cancel', { pipeline, key, id: event.id })}>
           {pipeline} will not handle {what}. You cannot undo this.
         </Repair>
@@ -208,7 +219,7 @@ function Letter({ name, pipeline, letter }: { name: string; pipeline: string; le
     if (redriven === 0)
       throw new Error('Nothing was redriven: the dead letter is gone, or its event cannot be sent again.');
   };
-  const what = type === 'threadkeeper.timer' ? 'A timer' : String(type);
+  const what = OWN_EVENTS.get(String(type)) ?? String(type);
   const detail = cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '');
   return (
     <Item
@@ -224,48 +235,5 @@ function Letter({ name, pipeline, letter }: { name: string; pipeline: string; le
         This permanently removes the dead letter.
       </Repair>
     </Item>
-  );
-}
-
-function Part({ name: key, part }: { readonly name: string; readonly part: KeyPart }): JSX.Element {
-  const { pipeline, state, timers } = part;
-  const setTimer = (name: string, setting: unknown) => () =>
-    ask('pipelines.setState', { pipeline, key, timers: { [name]: setting } });
-  const json = (
-    <section class="json" aria-label={`State in ${pipeline}`} tabIndex={0}>
-      {state === undefined ? <p class="quiet">No state.</p> : <pre>{JSON.stringify(state, null, 2)}</pre>}
-    </section>
-  );
-  return (
-    <article class="card part" aria-label={pipeline}>
-      <header>
-        <h3>
-          <a href={linkTo('pipelines', { name: pipeline })}>{pipeline}</a>
-        </h3>
-        <EditState pipeline={pipeline} name={key} state={state} />
-      </header>
-      {isRun(state) ? <Run run={state}>{json}</Run> : json}
-      {timers.length > 0 && (
-        <ul class="list timers" aria-label={`Timers in ${pipeline}`}>
-          {timers.map(({ name, atMs, data }) => (
-            <li key={name}>
-              <Icon name="schedules" />
-              <p>
-                <b>{name}</b>
-                <small title={new Date(atMs).toLocaleString()}>due {distanceText(atMs)}</small>
-              </p>
-              <div class="actions">
-                <Repair label="Fire now" act={setTimer(name, { afterMs: 0, data })}>
-                  Timer {name} fires now instead of {distanceText(atMs)}.
-                </Repair>
-                <Repair label="Cancel timer" kind="danger" act={setTimer(name, null)}>
-                  Timer {name} will not fire.
-                </Repair>
-              </div>
-            </li>
-          ))}
-        </ul>
-      )}
-    </article>
   );
 }

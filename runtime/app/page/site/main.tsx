@@ -13,6 +13,7 @@ import { PipelinesView } from './pipelines.js';
 import { LogView, ReplicasView } from './process.js';
 import { useAnswer } from './requests.js';
 import { linkTo, useRoute, type ViewProps } from './route.js';
+import { RunsView } from './runs.js';
 import { SchedulesView } from './schedules.js';
 import { SchemasView } from './schemas.js';
 import { SessionsView } from './sessions.js';
@@ -29,6 +30,7 @@ interface ViewEntry {
 const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
   Events: [
     { name: 'pipelines', title: 'Pipelines', View: PipelinesView },
+    { name: 'runs', title: 'Runs', View: RunsView },
     { name: 'topics', title: 'Topics', View: TopicsView },
     { name: 'groups', title: 'Consumer groups', View: GroupsView },
     { name: 'letters', title: 'Dead letters', View: LettersView },

@@ -1,4 +1,4 @@
-/** What a pipeline holds: events that run or wait, parked events, and the state and timers of its keys. */
+/** What a pipeline holds: events that run or wait, parked events, keys with problems, and the state and timers of its keys. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -8,6 +8,7 @@ import type { KeyState, TimerOfKey } from '#runtime/events/pipeline/state/key-st
 import type { ParkedEvent } from '#runtime/events/pipeline/status/pipeline-status.js';
 import { ask } from './api.js';
 import { KeyLink } from './key-search.js';
+import { usePages } from './pages.js';
 import { useAnswer, usePieces, useSettled } from './requests.js';
 import { linkTo } from './route.js';
 import { Action, distanceText, Excerpt, Field, Problem, Table, Text, When } from './widgets.js';
@@ -39,7 +40,11 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
         empty={isInBatch ? 'The retry is part of a running batch. The log has its error.' : WORDS[kind].empty}
         rows={answer.map((one) => [
           one.offset === null ? (
-            'timer'
+            one.type === 'threadkeeper.task' ? (
+              'task'
+            ) : (
+              'timer'
+            )
           ) : (
             <a key="id" href={linkOf(one)}>
               {one.id}
@@ -52,7 +57,7 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
           <span key="failure" class="problem">
             {one.failure}
           </span>,
-          one.type === 'threadkeeper.timer' ? null : (
+          one.type === 'threadkeeper.timer' || one.type === 'threadkeeper.task' ? null : (
             <Action
               key="cancel"
               kind="danger"
@@ -99,6 +104,31 @@ export function Parked({ pipeline }: { readonly pipeline: string }): JSX.Element
         ])}
       />
       <FirstOf shown={shown.length} />
+    </>
+  );
+}
+
+export function ProblemKeys({ pipeline }: { readonly pipeline: string }): JSX.Element {
+  const { items, isFirst, problem, pager } = usePages<Record<'key' | 'problem', string>>('keys.problems', {
+    pipeline,
+    limit: SHOWN,
+  });
+  if (items === null) return <Problem text={problem} />;
+  return (
+    <>
+      <Table
+        caption="Keys with problems"
+        heads={['Key', 'Problem']}
+        empty={isFirst ? 'No key has a problem.' : 'No more keys.'}
+        keys={items.map(({ key }) => key)}
+        rows={items.map((one) => [
+          <KeyLink key="key" name={one.key} />,
+          <span key="problem" class="problem">
+            {one.problem}
+          </span>,
+        ])}
+      />
+      {pager}
     </>
   );
 }

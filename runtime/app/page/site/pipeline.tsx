@@ -8,7 +8,8 @@ import { HistoryCharts } from './chart.js';
 import { shortName } from './graph.js';
 import { Findings, HealthBadge, isReader } from './health.js';
 import { Letters } from './letters.js';
-import { Keys, Parked, Unfinished } from './pipeline-lists.js';
+import { Keys, Parked, ProblemKeys, Unfinished } from './pipeline-lists.js';
+import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
 import { Tenants } from './tenants.js';
 import { Action, countText, durationText, Heading, Problem, rateText } from './widgets.js';
@@ -38,6 +39,7 @@ export function PipelineView({
   return (
     <>
       <Heading title={name} parent={PARENT} badge={<HealthBadge pipeline={pipeline} />}>
+        {pipeline.hasState && <RunsLink pipeline={name} />}
         <Action act={toggle}>{state === 'running' ? 'Pause' : 'Resume'}</Action>
       </Heading>
       <Steps pipeline={pipeline} />
@@ -53,8 +55,13 @@ export function PipelineView({
   );
 }
 
-export function lettersText({ letters }: PipelineCard): string {
-  return `${letters.toLocaleString()}${letters >= LETTERS_MAX ? '+' : ''}`;
+function RunsLink({ pipeline }: { readonly pipeline: string }): JSX.Element | null {
+  const { answer } = useAnswer<readonly string[]>('runs.pipelines', {}, { everyMs: 5000 });
+  return answer?.includes(pipeline) ? <a href={linkTo('runs', { pipeline })}>Show runs</a> : null;
+}
+
+export function lettersText({ letters }: PipelineCard, others = 0): string {
+  return `${(letters + others).toLocaleString()}${letters >= LETTERS_MAX ? '+' : ''}`;
 }
 
 function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: PipelineCard }): JSX.Element {
@@ -80,12 +87,14 @@ function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: Pipeline
 type Tile = readonly [name: string, value: string, note: string];
 
 function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
-  const { outline, generated, dropped, skipped, expired, cancelled, duplicates, discarded = {} } = pipeline;
+  const { outline, generated, dropped, skipped, expired, cancelled, duplicates, discarded = {}, tasks } = pipeline;
   const lost = Object.entries({ dropped, skipped, expired, cancelled, duplicates, ...discarded }).filter(
     ([, count]) => count > 0,
   );
   const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline) : [];
   if (outline.generator !== null) tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
+  if (tasks !== undefined)
+    tiles.push(['Tasks running', tasks.running.toLocaleString(), `${tasks.waiting.toLocaleString()} waiting`]);
   if (lost.length > 0) {
     const causes = lost.map(([cause, count]) => `${count.toLocaleString()} ${cause}`).join(', ');
     tiles.push(['Discarded', lost.reduce((sum, [, count]) => sum + count, 0).toLocaleString(), causes]);
@@ -122,12 +131,13 @@ function Tabs({
   readonly pipeline: PipelineCard;
   readonly params: ViewProps['params'];
 }): JSX.Element {
-  const { name, running, retrying, delayed, parked, hasState, findings, tenants } = pipeline;
+  const { name, running, retrying, delayed, parked, hasState, findings, tenants, problemKeys: problems = 0 } = pipeline;
   const tabs = [
     ...(tenants === undefined ? [] : Object.entries({ tenants: tenants.length })),
     ...(isReader(pipeline) ? Object.entries({ running, retrying, delayed }) : []),
     ...(parked > 0 || params.tab === 'parked' ? Object.entries({ parked }) : []),
     ['failed', lettersText(pipeline)] as const,
+    ...(problems > 0 || params.tab === 'problems' ? Object.entries({ problems }) : []),
     ...(hasState ? Object.entries({ state: pipeline.keys }) : []),
   ];
   // Chosen once: the list must not change under the reader when the health does.
@@ -152,6 +162,7 @@ function Tabs({
       {tab === 'tenants' && <Tenants tenants={tenants ?? []} />}
       {tab === 'parked' && <Parked pipeline={name} />}
       {tab === 'failed' && <Letters pipeline={name} />}
+      {tab === 'problems' && <ProblemKeys pipeline={name} />}
       {tab === 'state' && <Keys key={params.key} pipeline={pipeline} initial={params.key ?? ''} />}
     </>
   );

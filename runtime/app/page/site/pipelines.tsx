@@ -132,8 +132,8 @@ function PipelineTable({ pipelines }: { readonly pipelines: readonly PipelineCar
           </>,
           <Count key="retrying" value={one.retrying} tone="warning" />,
           <Count key="delayed" value={one.delayed} />,
-          <span key="failed" class={one.letters > 0 ? 'problem' : 'quiet'}>
-            {lettersText(one)}
+          <span key="failed" class={one.letters > 0 || one.failedKeys ? 'problem' : 'quiet'}>
+            {lettersText(one, one.failedKeys)}
           </span>,
           durationText(one.handlerMs),
         ])}

@@ -95,7 +95,7 @@ export function Table({ caption, heads, rows, numbers = [], keys, empty = 'Nothi
   );
 }
 
-export type Tone = 'good' | 'bad' | 'warn' | 'quiet';
+export type Tone = 'good' | 'bad' | 'warn' | 'quiet' | 'busy';
 
 export function Badge({ tone, children }: { readonly tone: Tone; readonly children: ComponentChildren }): JSX.Element {
   return <span class={`badge ${tone}`}>{children}</span>;
@@ -240,6 +240,41 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
       </header>
       {children}
     </dialog>
+  );
+}
+
+interface RepairProps {
+  readonly label: string;
+  /** The label of the confirming button. Default: `label`. */
+  readonly confirm?: string;
+  readonly kind?: 'main' | 'danger';
+  readonly act: () => Promise<unknown>;
+  readonly onOpen?: () => void;
+  /** What it will do. */
+  readonly children: ComponentChildren;
+}
+
+/** A button for a change. It asks first, and shows a refusal in its dialog. */
+export function Repair({ label, confirm = label, kind = 'main', act, onOpen, children }: RepairProps): JSX.Element {
+  const [isOpen, setOpen] = useState(false);
+  const open = (): void => {
+    onOpen?.();
+    setOpen(true);
+  };
+  return (
+    <>
+      <button type="button" class="small" onClick={open}>
+        {label}
+      </button>
+      {isOpen && (
+        <Dialog title={label} onClose={() => setOpen(false)}>
+          <div class="consequence">{children}</div>
+          <Action kind={kind} act={() => act().then(() => setOpen(false))}>
+            {confirm}
+          </Action>
+        </Dialog>
+      )}
+    </>
   );
 }
 

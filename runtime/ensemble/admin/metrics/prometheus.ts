@@ -237,6 +237,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ['gauge', 'pipeline_tasks_waiting', 'Tasks that wait for a slot or a retry', ({ tasks }) => tasks?.waiting ?? 0],
   ['counter', 'pipeline_tasks_failed_total', 'Tasks that have failed for good', ({ tasks }) => tasks?.failed ?? 0],
   ['gauge', 'pipeline_problem_keys', 'Keys that have the label problem', ({ problemKeys = 0 }) => problemKeys],
+  ['gauge', 'pipeline_failed_keys', 'Keys whose label status is failed', ({ failedKeys = 0 }) => failedKeys],
   ['gauge', 'pipeline_store_bytes', 'Memory of state, timers and stored events', ({ storeBytes }) => storeBytes],
   [
     'gauge',

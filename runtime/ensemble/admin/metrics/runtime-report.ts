@@ -46,6 +46,7 @@ export interface RuntimeReport {
     readonly keys: number;
     readonly timers: number;
     readonly problemKeys?: number;
+    readonly failedKeys?: number;
     readonly tasks?: Readonly<Record<'running' | 'waiting' | 'failed', number>>;
     readonly storeBytes: number;
     readonly oldestMs: number | null;

@@ -105,14 +105,15 @@ export class StoreFeed {
   get counts(): Required<Omit<PartitionCounts, 'tasks' | 'backlog'>> {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;
-    const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0 };
+    const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0, failed: 0 };
     for (const home of isShared ? this.#homes() : Object.keys(partitions).map(Number)) {
-      const { keys = 0, timers = 0, delayed = 0, bytes = 0, problems = 0 } = partitions[home] ?? {};
+      const { keys = 0, timers = 0, delayed = 0, bytes = 0, problems = 0, failed = 0 } = partitions[home] ?? {};
       sum.keys += keys;
       sum.timers += timers;
       sum.delayed += Math.max(0, delayed - (this.#taken.get(home)?.size ?? 0));
       sum.bytes += bytes;
       sum.problems += problems;
+      sum.failed += failed;
     }
     sum.delayed = Math.max(0, sum.delayed - this.#sweep.delayedCount);
     return sum;

@@ -278,7 +278,7 @@ export class Sink implements IntakeReader {
     const { counts, stoppedPartitions, stored, fair, index } = this.#scheduler;
     const { slots, running, meanMs, inner } = runner.load;
     const { feed, storeBytes } = this.intake;
-    const { keys, timers, delayed, problems } = feed.counts;
+    const { keys, timers, delayed, problems, failed } = feed.counts;
     const [tenants, oldestMs] = [this.#tenants(), this.#scheduler.oldestMs(seams.clock.elapsedMs())];
     const readAheadProblem = fair !== null && index.wanted > 0 ? this.#committer.index.problem : null;
     return {
@@ -295,6 +295,7 @@ export class Sink implements IntakeReader {
       timers,
       ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
       ...(problems > 0 ? { problemKeys: problems } : {}),
+      ...(failed > 0 ? { failedKeys: failed } : {}),
       ...taskStatusOf(taskCountsOf(this.intake), this.tasks, {
         isPaused: this.isPaused,
         requestProblem: this.requests?.problem ?? null,

@@ -63,6 +63,8 @@ export interface SinkStatus {
   readonly splitKeys?: number;
   /** Keys with the label `problem`, which need attention. Absent if there are none. */
   readonly problemKeys?: number;
+  /** Keys whose label `status` is `failed`, such as the failed runs of a workflow. Absent if there are none. */
+  readonly failedKeys?: number;
   /** Timers that are more than a second late, and why. Null if there are none. */
   readonly lateTimers: LateTimers | null;
   /** The estimated memory used by waiting events, and by state and timers unless they are on disk. `stateMiB` limits it. */

@@ -1,0 +1,95 @@
+/** `threadkeeper events runs`: lists, counts and retries the runs of a workflow. */
+
+import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
+import { listPages } from '../../../events/shared/list-pages.ts';
+import type { RunRow } from '../../requests/run-requests.ts';
+import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
+import { ExitCode } from '../exit-code.ts';
+import { formatTable, printable } from '../printing.ts';
+import { printRows } from './state.ts';
+
+const RETRIES_AT_ONCE = 100;
+
+interface Selection {
+  readonly status?: string;
+  readonly prefix?: string | undefined;
+  readonly after?: string;
+}
+
+export async function printRuns(
+  pipeline: string,
+  flags: AskFlags & Selection & { readonly limit: number },
+): Promise<number> {
+  return await asking(flags.clientPort, async (client) => {
+    const found: RunRow[] = [];
+    for await (const run of runsOf(client, pipeline, flags)) if (found.push(run) > flags.limit) break;
+    const cells = ({ key, status, startedAtMs, waitsFor, error }: RunRow) => [
+      key,
+      status,
+      startedAtMs === null ? '-' : new Date(startedAtMs).toISOString(),
+      waitsFor ?? '-',
+      error ?? '-',
+    ];
+    const advice = `continue with --after ${JSON.stringify(found[flags.limit - 1]?.key)}`;
+    printRows(found, flags, { heads: ['key', 'status', 'started', 'waits for', 'error'], cells }, advice);
+    return ExitCode.ok;
+  });
+}
+
+export async function countRuns(pipeline: string, { clientPort, json, prefix }: AskFlags & Selection): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const { byStatus, unlabeled } = await ask(client, 'runs.count', { pipeline, prefix });
+    const counts = new Map(unlabeled > 0 ? [] : Object.entries(byStatus));
+    for await (const { status } of unlabeled > 0 ? runsOf(client, pipeline, { prefix }) : [])
+      counts.set(status, (counts.get(status) ?? 0) + 1);
+    const rows = [...counts].sort().map(([status, count]) => [printable(status), String(count)]);
+    console.log(json ? JSON.stringify(Object.fromEntries(counts), null, 2) : formatTable(['status', 'runs'], rows));
+    return ExitCode.ok;
+  });
+}
+
+export async function retryRuns(
+  pipeline: string,
+  { clientPort, json, key, prefix, all }: AskFlags & Selection & { readonly key?: string; readonly all?: true },
+): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    // An empty prefix is probably a script's unset variable.
+    if (!key && !prefix && !all) throw new UsageError('choose the runs with --key, --prefix or --all');
+    let retried = 0;
+    try {
+      for await (const keys of key ? [[key]] : failedKeys(client, pipeline, prefix))
+        retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
+    } catch (error) {
+      if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
+      throw error;
+    }
+    if (key && retried === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no failed run`);
+    const text = `retried ${retried} ${retried === 1 ? 'run' : 'runs'} of ${pipeline}`;
+    console.log(json ? JSON.stringify({ pipeline, retried }) : text);
+    return ExitCode.ok;
+  });
+}
+
+/** In key order, so a run that fails again is not listed twice. */
+async function* failedKeys(
+  client: AdminClient,
+  pipeline: string,
+  prefix: string | undefined,
+): AsyncGenerator<string[]> {
+  const keys: string[] = [];
+  for await (const { key } of runsOf(client, pipeline, { status: 'failed', prefix }))
+    if (keys.push(key) === RETRIES_AT_ONCE) yield keys.splice(0);
+  if (keys.length > 0) yield keys;
+}
+
+/** If some runs have no labels, the index would miss them, so this reads all. */
+async function* runsOf(
+  client: AdminClient,
+  pipeline: string,
+  { status, prefix, after }: Selection,
+): AsyncGenerator<RunRow> {
+  const { unlabeled } = await ask(client, 'runs.count', { pipeline });
+  const filter = { pipeline, status: unlabeled > 0 ? undefined : status };
+  for await (const run of listPages((page) => ask(client, 'runs.list', { ...filter, ...page }), { prefix, after }))
+    if (status === undefined || run.status === status) yield run;
+}

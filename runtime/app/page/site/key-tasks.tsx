@@ -1,0 +1,80 @@
+/** A key's running and waiting tasks, each with a button that aborts it. */
+
+import type { JSX } from 'preact';
+import type { KeyTask } from '#core/events/results/key-tasks.js';
+import { ask } from './api.js';
+import { Icon } from './icons.js';
+import { KeyLink } from './key-search.js';
+import { usePages } from './pages.js';
+import { Badge, distanceText, Problem, Repair, type Tone } from './widgets.js';
+
+const PAGE = 10;
+const STATUSES: Readonly<Record<KeyTask['status'], readonly [label: string, tone: Tone]>> = {
+  running: ['Running', 'busy'],
+  waiting: ['Waiting', 'quiet'],
+  ended: ['Ended', 'quiet'],
+  'dead-letter': ['Dead letter', 'bad'],
+};
+
+interface TasksProps {
+  readonly pipeline: string;
+  readonly name: string;
+  /** Whether the tasks are the steps of a run. */
+  readonly areSteps: boolean;
+}
+
+export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Element {
+  const { items, problem, again, pager } = usePages<KeyTask>(
+    'keys.tasks',
+    { pipeline, key, limit: PAGE },
+    { everyMs: 1000 },
+  );
+  const abort = (name: string) => () =>
+    ask('pipelines.setState', { pipeline, key, tasks: { [name]: null } }).then(again);
+  return (
+    <section class="block" aria-label={`Tasks in ${pipeline}`}>
+      <h4>Tasks</h4>
+      <Problem text={problem} />
+      <ul class="list tasks">
+        {items?.map((task) => {
+          const { id, name, status, attempt, failure, isAborted, request } = task;
+          const [label, tone] = isAborted ? (['Aborting', 'warn'] as const) : STATUSES[status];
+          return (
+            <li key={id}>
+              <Icon name={request === undefined ? 'generator' : 'sessions'} />
+              <div>
+                <p class="what">
+                  <b>{name}</b> <Badge tone={tone}>{label}</Badge>
+                </p>
+                <small>
+                  {progressOf(task)}
+                  {attempt > 1 && ` · attempt ${attempt}`}
+                  {request?.key != null && ' · '}
+                  <KeyLink name={request?.key} />
+                </small>
+                {failure !== undefined && !areSteps && <p class="cause warn">{failure}</p>}
+              </div>
+              {!isAborted && (status === 'running' || status === 'waiting') && (
+                <Repair label="Abort" kind="danger" act={abort(name)}>
+                  Task <b>{name}</b> ends as cancelled, and its result is discarded.
+                  {areSteps && ' Its step fails, which may fail the run and undo its steps.'}
+                  {request !== undefined && ' Its request may still be handled.'}
+                </Repair>
+              )}
+            </li>
+          );
+        })}
+      </ul>
+      {pager}
+    </section>
+  );
+}
+
+function progressOf({ status, atMs = 0, request }: KeyTask): string {
+  if (status === 'running') return `started ${distanceText(atMs)}`;
+  if (status === 'ended') return "its outcome waits for the key's turn";
+  if (status === 'dead-letter') return 'onTask has failed';
+  if (request !== undefined)
+    return `for a reply from ${request.topic}${atMs > 0 ? `; times out ${distanceText(atMs)}` : ''}`;
+  return atMs > Date.now() ? `starts ${distanceText(atMs)}` : 'for its turn';
+}

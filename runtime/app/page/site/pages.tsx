@@ -1,0 +1,35 @@
+/** A long list, one page at a time. The page that is shown stays up to date. */
+
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Params } from './api.js';
+import { useAnswer } from './requests.js';
+
+interface Page<Item> {
+  readonly entries: readonly Item[];
+  readonly next: string | null;
+}
+
+/** Other parameters lead back to the first page. `items` is null until one has arrived. */
+export function usePages<Item>(name: string, params: Params, { everyMs = 2000 } = {}) {
+  const list = JSON.stringify(params);
+  const [visited, setVisited] = useState({ list, starts: [] as readonly string[] });
+  if (visited.list !== list) setVisited({ list, starts: [] });
+  const starts = visited.list === list ? visited.starts : [];
+  const { answer, problem, again } = useAnswer<Page<Item>>(name, { ...params, after: starts.at(-1) }, { everyMs });
+  const next = answer?.next ?? null;
+  const button = (label: string, to: readonly string[] | null): JSX.Element => (
+    <button type="button" class="small" disabled={to === null} onClick={() => setVisited({ list, starts: to ?? [] })}>
+      {label}
+    </button>
+  );
+  const pager = (starts.length > 0 || next !== null) && (
+    <div class="actions pager">
+      <small>Page {starts.length + 1}</small>
+      {button('Previous', starts.length === 0 ? null : starts.slice(0, -1))}
+      {/* A second click before the response adds nothing. */}
+      {button('Next', next === null ? null : [...new Set([...starts, next])])}
+    </div>
+  );
+  return { items: answer?.entries ?? null, isFirst: starts.length === 0, problem, again, pager };
+}
