@@ -16,6 +16,7 @@ import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
 import { streamsBench } from './streams-bench.ts';
 import { tenantsBench } from './tenants-bench.ts';
+import { tasksBench } from './tasks-bench.ts';
 import { testingBench } from './testing-bench.ts';
 import { timelineBench } from './timeline-bench.ts';
 import { topicsBench } from './topics-bench.ts';
@@ -38,6 +39,7 @@ const BENCHES = {
   topics: topicsBench,
   segments: segmentsBench,
   backup: backupBench,
+  tasks: tasksBench,
   testing: testingBench,
   'local-reads': localReadsBench,
   'long-requests': longRequestsBench,
