@@ -115,13 +115,25 @@ t('over kafka, tasks move to the next process, and the largest results and setti
       { connect: server.connectString, name: 'shop', storeDir: directory.path },
       { propagator, handler: { threads: 0 } },
     );
+  const keys = range(8, String);
   const first = await join();
-  for (const key of 'abcd') await startWaiting(first, key);
+  for (const key of keys) await startWaiting(first, key);
+  const untilShared = (...all: Runtime[]) =>
+    eventually(async () => {
+      const counts = await Promise.all(all.map(async (one) => (await one.statusOf('jobs')).tasks?.running ?? 0));
+      return !counts.includes(0) && counts.reduce((sum, count) => sum + count) === keys.length;
+    }, PATIENCE);
+  // A rolling deploy. If its rebalances counted as crashes, the tasks would run one at a time.
+  for (let round = 0; round < 3; round += 1) {
+    const other = await join();
+    await untilShared(first, other);
+    await other.stop();
+    await untilShared(first);
+  }
   const second = await join();
-  await eventually(async () => Boolean((await second.statusOf('jobs')).tasks?.running), PATIENCE);
   assert.is(await first.stop(), true);
-  for (const key of 'abcd') await send(second, key, 'go');
-  for (const key of 'abcd') await untilState(second, key, { wait: 'attempt 1, resumed' });
+  for (const key of keys) await send(second, key, 'go');
+  for (const key of keys) await untilState(second, key, { wait: 'attempt 1, resumed' });
   const each = (value: unknown) => Object.fromEntries(range(999, String).map((name) => [name, value]));
   await send(second, 'e', 'start', { ...each({}), large: {} });
   await untilState(second, 'e', { ...each(true), large: 4_000_000 });

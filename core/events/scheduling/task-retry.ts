@@ -10,7 +10,7 @@ import type { PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/tas
 import { decideAfterFailure, type EventRetryPolicy } from './poison.ts';
 
 const SUSPECT_CRASHES = 2;
-/** A task that runs for hours meets kills and rebalances by chance, so an end long after its start counts less. */
+/** A task that runs for hours meets kills by chance, so an end long after its start counts less. */
 const LATE_CRASH = { afterMs: 600_000, weight: 0.25 };
 const FAILURE_MAX = 500;
 
@@ -90,13 +90,26 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   return { progress: { ...progress, attempt, dueMs: Math.ceil(atMs), outage: outage ?? undefined } };
 }
 
-/** Before a leftover task starts. One kill can look like a crash, so a suspect has to end two processes before it fails. */
-export function afterTakeover(task: StoredTask, load: PartitionLoad, retry: EventRetryPolicy): TaskVerdict {
-  const { started, crashes: before = 0, attempt } = task;
-  if (started === undefined || started.process === load.process) return { progress: INTERRUPTED };
-  const crashes = before + (load.atMs - started.atMs > LATE_CRASH.afterMs && !isSuspect(task) ? LATE_CRASH.weight : 1);
-  const progress = { ...INTERRUPTED, crashes };
-  if (!isSuspect(task)) return { progress };
+/**
+ * Before a leftover task starts. One kill can look like a crash, so a suspect has to end two processes before it fails.
+ * @param wasRebalanced  whether a process has outlived this load. It may say so only after the next one has taken over
+ */
+export function afterTakeover(
+  task: StoredTask,
+  load: PartitionLoad,
+  retry: EventRetryPolicy,
+  wasRebalanced: (load: string) => boolean,
+): TaskVerdict {
+  const { started, lastCrash, attempt } = task;
+  const forgiven = lastCrash !== undefined && wasRebalanced(lastCrash.load) ? lastCrash.weight : 0;
+  const before = Math.max(0, (task.crashes ?? 0) - forgiven);
+  if (started === undefined || started.process === load.process || wasRebalanced(started.load))
+    return { progress: { ...INTERRUPTED, crashes: before, lastCrash: undefined } };
+  const wasSuspect = isSuspect({ crashes: before });
+  const weight = load.atMs - started.atMs > LATE_CRASH.afterMs && !wasSuspect ? LATE_CRASH.weight : 1;
+  const crashes = before + weight;
+  const progress = { ...INTERRUPTED, crashes, lastCrash: { load: started.load, weight } };
+  if (!wasSuspect) return { progress };
   if (attempt < (task.retry?.attempts ?? retry.attempts)) return { progress: { ...progress, attempt: attempt + 1 } };
   const alone = Math.floor(crashes - SUSPECT_CRASHES);
   if (alone < 2) return { progress };

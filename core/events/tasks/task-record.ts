@@ -76,7 +76,9 @@ export interface TaskProgress {
   /** How often a thread or a process has ended while it ran. */
   readonly crashes?: number | undefined;
   /** Recorded before an attempt that may end the process. */
-  readonly started?: { readonly process: string; readonly atMs: number } | undefined;
+  readonly started?: { readonly process: string; readonly load: string; readonly atMs: number } | undefined;
+  /** The last end of a process in `crashes`. It may yet turn out to have been a rebalance. */
+  readonly lastCrash?: { readonly load: string; readonly weight: number } | undefined;
 }
 
 export interface StoredTask extends NewTask, TaskProgress {
@@ -135,6 +137,11 @@ export function nextRef(ref: string): string {
 
 export function valueNameOf(ref: string): string {
   return `u${ref.slice(1)}`;
+}
+
+/** A note which says that this load of a partition has ended in a rebalance. */
+export function rebalanceNoteName(home: number, load: string): string {
+  return `rebalanced/${home}/${load}`;
 }
 
 export function namesIn(ref: string): { readonly key: string; readonly name: string } {

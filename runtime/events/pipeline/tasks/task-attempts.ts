@@ -106,12 +106,15 @@ export class TaskAttempts {
   }
 
   #begin(stored: StoredTask, { wallMs, elapsedMs }: Moment): void {
-    const { intake, queue, retry, step } = this.#options;
+    const { intake, queue, records, retry, step } = this.#options;
     const load = intake.loadOf(stored.home);
     const isLeft = isLeftover(stored, load);
-    const verdict: TaskVerdict = isLeft ? afterTakeover(stored, load, retry) : { progress: {} };
+    const verdict: TaskVerdict = isLeft
+      ? afterTakeover(stored, load, retry, (one) => records.wasRebalanced(stored.home, one))
+      : { progress: {} };
     if (verdict.end !== undefined) return this.conclude(stored, verdict);
-    const started = isLeft || stored.crashes ? { process: load.process, atMs: Math.floor(wallMs) } : undefined;
+    const started =
+      isLeft || stored.crashes ? { process: load.process, load: load.id, atMs: Math.floor(wallMs) } : undefined;
     const task = { ...stored, ...verdict.progress, started };
     this.hasSuspect = isSuspect(task);
     if (this.hasSuspect && this.size > 0) return;
@@ -199,6 +202,10 @@ export class TaskAttempts {
   #abort(attempt: Attempt, cause: AbortCause, reason: string): void {
     if (attempt.abortedBy !== null && cause !== 'revoked') return;
     attempt.abortedBy = cause;
+    const { intake, records } = this.#options;
+    const { home, started } = attempt.task;
+    if (started !== undefined && intake.store.isShared && intake.partitionOf(home) === null)
+      records.noteRebalance(home, started.load);
     // Now, because the process may not wait for the call.
     if (cause === 'interrupted')
       this.#update(attempt.task, { started: undefined, isUncertain: attempt.isRunning || attempt.task.isUncertain });

@@ -10,6 +10,7 @@ import {
   endText,
   isOpen,
   nextRef,
+  rebalanceNoteName,
   refRange,
   type StoredTask,
   type TaskChange,
@@ -22,6 +23,8 @@ import { addressOf, type Commit, type CommitPart, type Commits, type RecordWrite
 import type { Draft } from '../commit/draft.ts';
 import type { Intake, StoreView } from '../intake/intake.ts';
 import type { StreamWriter } from '../streams/stream-writer.ts';
+
+const REBALANCE_KEEP_MS = 86_400_000;
 
 /** What a value of so many characters counts for in a transaction: more than its pieces, which also bounds the transaction's size. */
 export function valueRecordsOf(chars: number): number {
@@ -92,6 +95,20 @@ export class TaskRecords implements CommitPart {
     };
     const commit = { type: 'records', what: 'a task', events: [], result: {}, writer } as const;
     this.#commits.add({ ...commit, isRetried: write.isRetried, onSettled: (isDone) => onSettled(isDone && isApplied) });
+  }
+
+  /** Tells the process that takes a task over that this one has not crashed. The task's own note is no longer ours to change. */
+  noteRebalance(home: number, load: string): void {
+    const note = { type: 'note', partition: home, name: rebalanceNoteName(home, load), text: '' } as const;
+    const writer: RecordWriter = {
+      countOf: () => 1,
+      addRecords: (_, draft) => draft.add({ ...note, expiresMs: draft.nowMs + REBALANCE_KEEP_MS }),
+    };
+    this.#commits.add({ type: 'records', what: 'a rebalance', events: [], result: {}, writer, isRetried: false });
+  }
+
+  wasRebalanced(home: number, load: string): boolean {
+    return this.#intake.store.noteOf(rebalanceNoteName(home, load)) !== null;
   }
 
   update(task: StoredTask, progress: Partial<TaskProgress>, draft: Draft): void {
