@@ -2,8 +2,10 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { start } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
+import { collectGarbage } from '../support/garbage.ts';
 import { conditions, showConditions } from './conditions.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection } from './record.ts';
@@ -11,6 +13,8 @@ import { markdownTable, showNumber } from './spread.ts';
 
 const TENANTS = 10_000;
 const AT_ONCE = 100;
+/** The store has saved its changes by then. */
+const REST_MS = 8000;
 const MIB = 1024 * 1024;
 
 const use = defineHandler({
@@ -44,10 +48,14 @@ export async function tasksBench({ directory, isQuick, record }: BenchOptions): 
         await Promise.all(Array.from({ length: AT_ONCE }, (_, n) => add(first + n)));
       from = to;
       const { tasks } = await runtime.statusOf('jobs');
+      const filling = process.memoryUsage.rss();
+      await pause(REST_MS);
+      collectGarbage();
+      await pause(REST_MS / 8);
       const { rss, heapUsed } = process.memoryUsage();
-      rows.push([String(tasks?.waiting), showNumber(rss / MIB), showNumber(heapUsed / MIB)]);
+      rows.push([String(tasks?.waiting), showNumber(filling / MIB), showNumber(rss / MIB), showNumber(heapUsed / MIB)]);
     }
-    const table = markdownTable([['waiting tasks', 'RSS, MiB', 'heap with garbage, MiB'], ...rows]);
+    const table = markdownTable([['waiting tasks', 'RSS while filling, MiB', 'RSS at rest', 'live heap'], ...rows]);
     const text = ['## Waiting tasks', showConditions(taken), table].join('\n\n');
     process.stdout.write(`${text}\n`);
     if (record) recordSection('tasks', text);

@@ -103,10 +103,14 @@ class World {
     const rig = this.#rig;
     await rig.restart();
     for (let step = 0; step < STEPS; step += 1) {
-      for (let left = this.#chance() < 0.1 ? 12 : 1; left > 0; left -= 1) await this.#send();
+      for (let left = this.#chance() < 0.1 ? 12 : 1; left > 0; left -= 1)
+        await this.#send(this.#chance() < 0.15 ? 'abort' : this.#pick(KINDS), this.#pick(['x', 'y', 'z']));
       await rig.clock.advance(Math.floor(this.#chance() ** 2 * 1500));
       await this.#disturb();
+      if (step === STEPS / 2) await this.#erase();
     }
+    // Stops and reloads take real time, so a seed's runs differ a little. Nothing replaces these, so each run reaches every end.
+    for (const kind of KINDS) await this.#send(kind, kind);
     await this.#setPaused(false);
     await rig.clock.advance(300_000);
     endDamage();
@@ -212,9 +216,8 @@ class World {
     );
   }
 
-  async #send(): Promise<void> {
-    const kind = this.#chance() < 0.15 ? 'abort' : this.#pick(KINDS);
-    const job: Job = { id: String(this.#sent.length), name: this.#pick(['x', 'y', 'z']), kind };
+  async #send(kind: Job['kind'], name: string): Promise<void> {
+    const job: Job = { id: String(this.#sent.length), name, kind };
     const key = this.#pick(this.#keys);
     this.#sent.push({ ...job, key, atMs: this.#rig.clock.now() });
     await this.#rig.publish([`${job.id}:${key}`], { data: job, priority: 1 + (this.#sent.length % 3) });

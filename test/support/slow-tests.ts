@@ -53,6 +53,7 @@ export const SLOW: readonly string[] = [
   'scenario/znode-watch',
   'scenario/zoo-cfg',
   'scenario/tenants',
+  'simulation/event-path-tasks',
   'simulation/recipes',
   'simulation/replica',
   'simulation/tenants',

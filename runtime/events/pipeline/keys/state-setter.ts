@@ -24,7 +24,10 @@ const READ_LOOK_MS = 5;
 
 interface StateSetterOptions {
   readonly storedName: string;
-  readonly intake: Intake;
+  readonly intake: Pick<
+    Intake,
+    'hasRoom' | 'loaded' | 'settings' | 'store' | 'subscription' | 'takeRedriven' | 'topic'
+  >;
   readonly openWriter: () => TransactionWriter;
   readonly seams: Seams;
   readonly signal: AbortSignal;
