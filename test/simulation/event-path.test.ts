@@ -259,6 +259,7 @@ class World {
   async #setState(key: string): Promise<void> {
     const id = `set ${this.#added.length}`;
     const before = await this.#stateOf(key);
+    if (this.#added.length % 3 === 0) await this.#send('note', key);
     const state = { seen: [...(before?.seen ?? []), id], armedBy: before?.armedBy ?? null };
     const outcome = await this.#rig
       .during(this.#rig.pipelines.setState('p', key, { ...changeBy(id), state }, { ifState: before ?? null }))
