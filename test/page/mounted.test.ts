@@ -7,11 +7,13 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { defineApp } from 'threadkeeper';
 import { assert } from '../support/suite.ts';
-import { browserSuite } from './browser.ts';
+import { browserSuite, confirm } from './browser.ts';
 import { Looking } from './looking.ts';
+import { orderRuns, placeOrders } from './order-runs.ts';
 
 const t = browserSuite('page/mounted');
-const pipelines = [{ name: 'billing', topic: 'orders', handler: () => {} }];
+const { carrier, pipeline: orders } = orderRuns();
+const pipelines = [{ name: 'billing', topic: 'payments', handler: () => {} }, orders];
 const app = defineApp({ config: { ensemble: { inMemory: true }, pipelines }, log() {} });
 const route = app.page({ base: '/admin/jobs', authorize: () => true });
 let looking: Looking;
@@ -39,12 +41,21 @@ t.after(async () => {
 
 t('the page loads, publishes and shows the event at an address without a final slash', async () => {
   const page = await looking.at(`http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/jobs/`);
-  await page.getByRole('region', { name: 'Graph' }).getByRole('link', { name: 'orders' }).click();
+  await page.getByRole('region', { name: 'Graph' }).getByRole('link', { name: 'payments' }).click();
   await page.getByRole('button', { name: 'Publish event' }).click();
   await page.getByRole('textbox', { name: 'Type' }).fill('mounted');
   await page.getByRole('button', { name: 'Publish', exact: true }).click();
   await page.getByRole('row', { name: 'mounted' }).waitFor();
   assert.is(new URL(page.url()).pathname, '/admin/jobs');
+});
+
+t('it lists a failed run, and retries it', async () => {
+  await placeOrders(app, { tea: 'carrier' });
+  const page = await looking.at(`http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/jobs#/runs`);
+  carrier.isUp = true;
+  await confirm(page, 'Retry');
+  await page.getByRole('row', { name: 'tea Done' }).waitFor();
+  assert.equal(carrier.shipped, ['tea']);
 });
 
 t.run();

@@ -1,4 +1,4 @@
-/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start` and with examples/shop. */
+/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start`, examples/shop and a workflow. */
 
 import { mkdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -6,6 +6,7 @@ import type { Page } from 'playwright-core';
 import { start } from '../../runtime/app/index.ts';
 import { failAdasMail, makeShop } from '../support/installed-shop.ts';
 import { Looking } from './looking.ts';
+import { type Course, orderRuns, placeOrders } from './order-runs.ts';
 
 const FOLDER = 'docs/images';
 /** Long enough for the charts to have a shape. */
@@ -15,6 +16,16 @@ const PICTURES = {
   pipeline: 'pipelines?name=regions',
   events: 'topics?topic=earthquakes',
 };
+/** The orders that don't simply succeed, by their position. */
+const COURSES: Readonly<Record<number, Course>> = {
+  1: 'approval',
+  2: 'carrier',
+  4: 'preorder',
+  6: 'approval',
+  8: 'refused',
+  9: 'approval',
+  12: 'preorder',
+};
 const DAY_MS = 86_400_000;
 const viewport = { width: 1360, height: 900 };
 
@@ -22,6 +33,29 @@ async function save(page: Page, name: string): Promise<void> {
   await page.screenshot({ path: `${FOLDER}/${name}.png` });
   console.log(`wrote ${FOLDER}/${name}.png`);
   await page.context().close();
+}
+
+async function saveRuns(): Promise<void> {
+  let served = '';
+  const ensemble = { replicas: 1, clientPort: 0, inMemory: true, ui: { port: 0 } };
+  const orders = await start({
+    config: { ensemble, propagator: 'log', pipelines: [orderRuns().pipeline] },
+    log: () => undefined,
+    onReady: ({ page }) => {
+      served = page ?? '';
+    },
+  });
+  try {
+    for (let at = 0; at < 48; at += 1)
+      await placeOrders(orders, { [`order-${1041 + at}`]: COURSES[at % 30] ?? 'done' });
+    await orders.publish('orders', { type: 'cancelled', partitionkey: 'order-1047' });
+    const page = await looking.at(`${served}#/runs`, { viewport });
+    for (const name of ['Cancelled 1', 'Needs attention', 'order-1041'])
+      await page.getByRole('link', { name }).waitFor();
+    await save(page, 'runs');
+  } finally {
+    await orders.close();
+  }
 }
 
 let address = '';
@@ -37,6 +71,7 @@ const shop = makeShop();
 const looking = await Looking.begin();
 try {
   mkdirSync(FOLDER, { recursive: true });
+  await saveRuns();
   await shop.install();
   const running = await shop.open(3 * DAY_MS);
   await failAdasMail(running);

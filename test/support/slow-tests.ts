@@ -4,6 +4,7 @@
  */
 export const SLOW: readonly string[] = [
   'scenario/changed-pipelines',
+  'scenario/cli-runs',
   'scenario/client-examples',
   'scenario/client-own-ensemble',
   'scenario/config-reload',

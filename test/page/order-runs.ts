@@ -1,0 +1,50 @@
+/** A workflow whose runs end, wait or fail as their events say, for the tests and the picture of the list of runs. */
+
+import { NonRetryableError } from '../../core/hooks/index.ts';
+import { defineWorkflow } from '../../plugins/workflow/index.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { collect } from '../support/collect.ts';
+import { eventually } from '../support/eventually.ts';
+
+const DAY_MS = 86_400_000;
+
+export type Course = 'done' | 'approval' | 'preorder' | 'carrier' | 'refused';
+
+/** Orders of the course `carrier` fail until `carrier.isUp`. */
+export function orderRuns() {
+  const carrier = { isUp: false, shipped: [] as string[] };
+  const handler = defineWorkflow({
+    name: 'order',
+    startOn: 'placed',
+    cancelOn: 'cancelled',
+    retry: { attempts: 1 },
+    async run({ data }, { key, step, sleep, waitFor }) {
+      if (data === 'refused') throw new NonRetryableError('the card was declined');
+      await step('invoice', () => 'a long text '.repeat(200));
+      await step('reserve', () => 'shelf 4', { undo: () => undefined });
+      if (data === 'approval') await waitFor('approved', { timeoutMs: DAY_MS });
+      if (data === 'preorder') await sleep('release day', 7 * DAY_MS);
+      await step('ship', () => {
+        if (data === 'carrier' && !carrier.isUp) throw new Error('the carrier responded with 502');
+        carrier.shipped.push(key);
+      });
+    },
+  });
+  return { carrier, pipeline: { name: 'orders', topic: 'orders', handler } };
+}
+
+/** Resolves once each run has ended, sleeps, or waits for its event. */
+export async function placeOrders(
+  runtime: Pick<Runtime, 'publish' | 'states'>,
+  orders: Readonly<Record<string, Course>>,
+): Promise<void> {
+  const events = Object.entries(orders).map(([partitionkey, data]) => ({ type: 'placed', partitionkey, data }));
+  await runtime.publish('orders', events);
+  await eventually(async () => {
+    const runs = await collect(runtime.states('orders', { raw: true }));
+    const settled = runs.filter(
+      ({ labels = {} }) => labels.status !== 'running' || /^(waitFor|sleep)/.test(labels.waitsFor ?? ''),
+    );
+    return settled.filter(({ key }) => key in orders).length === events.length;
+  });
+}

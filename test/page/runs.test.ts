@@ -1,0 +1,73 @@
+/** The list of runs in a real browser, and the way from the page's health to a failed run. */
+
+import { assert } from '../support/suite.ts';
+import { assertAccessible, browserSuite, confirm, type Served, servePage } from './browser.ts';
+import { Looking } from './looking.ts';
+import { orderRuns, placeOrders } from './order-runs.ts';
+
+const t = browserSuite('page/runs');
+const { carrier, pipeline } = orderRuns();
+let looking: Looking;
+let served: Served;
+
+t.before(async () => {
+  served = await servePage({ propagator: 'log', timeline: { keepMs: 86_400_000 }, pipelines: [pipeline] });
+  const done = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`us/${10 + at}`, 'done'] as const));
+  await placeOrders(served.runtime, {
+    'eu/1': 'approval',
+    'eu/2': 'carrier',
+    'uk/1': 'carrier',
+    'uk/2': 'refused',
+    ...done,
+  });
+  looking = await Looking.begin();
+});
+
+t.after(async () => {
+  await looking.end();
+  await served.runtime.close();
+});
+
+t('runs are counted, paged and filtered, and you can retry one', async () => {
+  const page = await looking.at(`${served.address}#/runs`);
+  const link = (name: string) => page.getByRole('link', { name, exact: true });
+  await page.getByRole('row', { name: 'eu/1' }).getByText('Waits for event "approved"').waitFor();
+  await page.getByRole('row', { name: 'uk/2' }).getByText('the card was declined').waitFor();
+  await link('Done 50').waitFor();
+  for (const colorScheme of ['dark', 'light'] as const) {
+    await page.emulateMedia({ colorScheme });
+    await assertAccessible(page);
+  }
+  await page.getByRole('button', { name: 'Next' }).click();
+  await link('us/59').waitFor();
+  await link('Failed 3').click();
+  await link('uk/1').waitFor();
+  await page.getByLabel('Key starts with').fill('eu/');
+  await link('uk/1').waitFor({ state: 'detached' });
+  await link('eu/2').click();
+  await page.goBack();
+  await link('Failed 1').waitFor();
+  carrier.isUp = true;
+  await confirm(page, 'Retry');
+  await link('Done 1').waitFor();
+  assert.equal(carrier.shipped.slice(50), ['eu/2']);
+  await page.context().close();
+});
+
+t("the page's health leads to a failed run, whose timeline has its steps", async () => {
+  const page = await looking.at(served.address);
+  await page.getByRole('link', { name: 'Show these keys' }).click();
+  await page.getByRole('row', { name: 'responded with 502' }).getByRole('link', { name: 'uk/1' }).click();
+  const changes = page.getByRole('region', { name: 'Timeline' }).locator('.changes li');
+  for (const hasText of [/^invoiceDone/, /^shipFailed.*502/, /^reserveUndone/, /Workflow failed/])
+    await changes.filter({ hasText }).first().waitFor();
+  await page.getByText('Labels, state and entries').click();
+  await page.getByRole('button', { name: 'start', exact: true }).waitFor();
+  await assertAccessible(page);
+  carrier.isUp = true;
+  await confirm(page, 'Retry');
+  await changes.getByText('Workflow done').waitFor();
+  await page.getByRole('link', { name: 'Healthy', exact: true }).waitFor();
+});
+
+t.run();

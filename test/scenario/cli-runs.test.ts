@@ -1,0 +1,85 @@
+/** `threadkeeper events runs`, and a run in `events timeline`. */
+
+import type { Runtime } from '../../runtime/app/index.ts';
+import { orderRuns, placeOrders } from '../page/order-runs.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import customer from '../support/plugins/customer-handler.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { typeCommand } from '../support/typed-commands.ts';
+
+const t = suite('scenario/cli runs', { timeoutMs: 120_000 });
+const { carrier, pipeline } = orderRuns();
+let [clientPort, metricsPort] = [0, 0];
+let app: Runtime;
+
+const type = (line: string) => typeCommand(['events', ...line.split(' '), '--client-port', `${clientPort}`]);
+
+async function output(line: string): Promise<string> {
+  const { stdout, stderr, exitCode } = await type(line);
+  assert.is(exitCode, 0, stderr);
+  return stdout;
+}
+
+const json = async (line: string) => JSON.parse(await output(`${line} --json`));
+
+t.before(async () => {
+  [clientPort = 0, metricsPort = 0] = await findFreePorts(2);
+  const ensemble = { clientPort, metricsPort, replicas: 1, inMemory: true };
+  const pipelines = [pipeline, { name: 'carts', topic: 'items', handler: customer }];
+  app = await start({ config: { ensemble, propagator: 'log', timeline: { keepMs: 3_600_000 }, pipelines }, log() {} });
+  const many = Object.fromEntries(Array.from({ length: 101 }, (_, at) => [`us/${at}`, 'carrier'] as const));
+  await placeOrders(app, { 'eu/1': 'approval', 'eu/2': 'carrier', 'eu/3': 'carrier', 'eu/4': 'refused', ...many });
+});
+
+t.after(() => app.close());
+
+t('counts and lists runs, with what they wait for and why they failed', async () => {
+  assert.equal(await json('runs count orders'), { failed: 104, running: 1 });
+  assert.match(await output('runs count orders --prefix eu/'), /failed +3\nrunning +1/);
+  assert.match(await output('runs list orders --status running'), /error\neu\/1 +running .*"approved" +-\s*$/);
+  const { stdout, stderr } = await type('runs list orders --status failed --after eu/2 --limit 1');
+  assert.match(stdout, /error\neu\/3 +failed .*502\s*$/);
+  assert.match(stderr, '--after "eu/3"');
+  assert.match(await output('timeline eu/2'), /task invoice .*invoice done.*reserve undo done.*run: failed/s);
+});
+
+t('all failed runs count in the status and the metrics, and those that were not refused need attention', async () => {
+  const { failedKeys, problemKeys } = await app.statusOf('orders');
+  assert.equal([failedKeys, problemKeys], [104, 103]);
+  const metrics = async () => await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
+  await eventually(async () => /pipeline_failed_keys\{.*\} 104/.test(await metrics()));
+});
+
+t('says why it retries nothing', async () => {
+  await app.request('items', { type: 'add', partitionkey: 'ada', data: 'tea' });
+  await app.pause('orders');
+  for (const [line, code, message] of [
+    ['orders', 2, '--key, --prefix or --all'],
+    ['orders --key eu/1', 1, 'has no failed run'],
+    ['orders --key eu/', 1, 'has no failed run'],
+    ['orders --all', 1, 'resume it first'],
+    ['carts --all', 1, 'not a workflow'],
+  ] as const) {
+    const { exitCode, stderr } = await type(`runs retry ${line}`);
+    assert.match(stderr, message);
+    assert.is(exitCode, code);
+  }
+  await app.resume('orders');
+});
+
+t('retries one run, those of a prefix, and all, also one without labels as data format 6 has left it', async () => {
+  carrier.isUp = true;
+  assert.match(await output('runs retry orders --key eu/2'), 'retried 1 run of orders');
+  assert.is((await json('runs retry orders --prefix us/')).retried, 101);
+  const state = await app.stateOf('orders', 'eu/3');
+  await app.setState('orders', 'old', { state }, { raw: true });
+  assert.equal(await json('runs count orders --prefix old'), { failed: 1 });
+  assert.is((await json('runs retry orders --all')).retried, 3);
+  await eventually(async () => (await app.countStates('orders', { by: 'status' })).running === 1);
+  assert.equal(await json('runs count orders'), { done: 104, failed: 1, running: 1 });
+  assert.is(carrier.shipped.length, 104);
+});
+
+t.run();
