@@ -86,7 +86,8 @@ export default defineHandler({
       const message = `${place}: answered ${status}`;
       const waitMs = retryAfter === undefined ? null : waitOf(retryAfter, clock.now());
       if (status === 503) throw new UnavailableError(message, { retryAfterMs: waitMs ?? 0 });
-      throw waitMs === null ? new Error(message) : new RetryLaterError(message, waitMs);
+      if (waitMs === null) throw new Error(message);
+      throw Object.assign(new RetryLaterError(message, waitMs), { rateLimited: status === 429 });
     }
   },
 });

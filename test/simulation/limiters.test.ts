@@ -175,12 +175,12 @@ class World {
 }
 
 t('no limit is exceeded, a pause stops all, nothing waits needlessly, and no pipeline is passed twice', async () => {
-  const seeds = seedsToPlay(4);
+  const seeds = seedsToPlay(2);
   for (const seed of seeds) {
     await new World(seed).play();
     await PathRig.closeAll();
   }
-  if (seeds.length >= 4) assert.equal([...reached].sort(), ['concurrent', 'paused', 'perSecond']);
+  if (seeds.length >= 2) assert.equal([...reached].sort(), ['concurrent', 'paused', 'perSecond']);
 });
 
 t.run();

@@ -19,6 +19,7 @@ export const SLOW: readonly string[] = [
   'scenario/event-log-failover',
   'scenario/four-letter-words',
   'scenario/graceful-stop',
+  'scenario/limiters',
   'scenario/guest-checks',
   'scenario/join-runtime',
   'scenario/kafka-clients',
@@ -62,6 +63,7 @@ export const SLOW: readonly string[] = [
   'unit/plugins/operators/against-model',
   'unit/runtime/app/testing/idle',
   'unit/runtime/app/testing/like-production',
+  'unit/runtime/events/pipeline/erase',
   'unit/runtime/events/pipeline/reload/reload',
   'unit/runtime/events/store/ordered-store',
 ];

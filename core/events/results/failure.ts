@@ -71,6 +71,8 @@ export interface Failure {
   readonly stack?: string | undefined;
   /** A dependency of the handler is down. */
   readonly isUnavailable?: true;
+  /** The `webhook` handler got a 429 with a delay. Under a limiter, that counts as unavailable. */
+  readonly isRateLimited?: true;
 }
 
 /** The longest delay that a handler can request. */
@@ -87,6 +89,7 @@ export function failureOf(error: unknown): Failure {
       ? { retryAfterMs: Math.min(Math.max(0, retryAfterMs), RETRY_AFTER_MS_MAX) }
       : {}),
     ...(facts.unavailable === true ? { isUnavailable: true } : {}),
+    ...(facts.rateLimited === true ? { isRateLimited: true } : {}),
   };
 }
 

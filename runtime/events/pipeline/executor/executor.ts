@@ -289,12 +289,14 @@ export class Executor implements RunSource, CommitListener {
     }
   }
 
-  #onFailed({ events, failure, by, lingering }: FailedOutcome): void {
+  #onFailed({ events, failure: thrown, by, lingering }: FailedOutcome): void {
+    const { shared } = this.#scheduler;
+    const failure: Failure = shared !== null && thrown.isRateLimited ? { ...thrown, isUnavailable: true } : thrown;
     // A call that has timed out still runs, so its key waits.
     if (lingering !== undefined) void lingering.then(this.#hold(events)).then(this.#options.onChange);
     if (this.isAborting) return this.#putBack(events);
     this.outage = failure.isUnavailable === true ? failure.message : null;
-    this.#scheduler.shared?.onFailed(failure, this.activeMs);
+    shared?.onFailed(failure, this.activeMs);
     this.#fail(events, failure, { by });
   }
 
