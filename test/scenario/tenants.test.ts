@@ -1,8 +1,10 @@
-/** A backlog that was read ahead, in a real data directory. */
+/** A backlog that was read ahead, in a real data directory; and workflows that take turns. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { testTopology } from 'threadkeeper/testing';
+import { defineWorkflow } from 'threadkeeper/workflow';
 import type { Handler } from '../../core/hooks/steps.ts';
 import { stallLines } from '../../runtime/app/processes/combined-flows.ts';
 import { eventually } from '../support/eventually.ts';
@@ -10,6 +12,9 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('scenario/tenants');
+
+/** For each tenant. `RUNS=5000` is the long form. */
+const RUNS = Number(process.env.RUNS ?? 300);
 
 function jobs(tenant: string, count: number, keys = count) {
   return Array.from({ length: count }, (_, n) => ({
@@ -64,5 +69,55 @@ t('a seek clears the backlog, and a rename, a rebuild and dropping the settings 
     rmSync(dataDir, { recursive: true });
   }
 });
+
+t(
+  'behind four tenants with a backlog of workflows, a fifth starts within one round, and priority 1 at the next free slot',
+  async () => {
+    const started: string[] = [];
+    const ends: (() => void)[] = [];
+    const work = (name: string) => () =>
+      new Promise<void>((resolve) => {
+        started.push(name);
+        ends.push(resolve);
+      });
+    const use = defineWorkflow({
+      name: 'import',
+      startOn: 'job',
+      async run(_, { key, step }) {
+        await step('read', work(key));
+        await step('write', work(key));
+      },
+    });
+    const topology = await testTopology({
+      propagator: 'log',
+      pipelines: [
+        { name: 'p', topic: 'in', handler: { use, concurrency: 8, limits: { perTenant: {} }, priorities: true } },
+      ],
+    });
+    /** Ends so many steps, one by one. @returns the keys that start instead */
+    const next = async (count: number): Promise<string[]> => {
+      const before = started.length;
+      for (let left = count; left > 0; left -= 1) {
+        ends.shift()?.();
+        await topology.advance(100);
+      }
+      return started.slice(before);
+    };
+    try {
+      for (const tenant of 'abcd') await topology.publish('in', jobs(tenant, RUNS));
+      assert.is(started.length, 8);
+      await topology.publish('in', jobs('e', 1));
+      assert.equal(
+        (await next(5)).map(([tenant]) => tenant),
+        [...'abcde'],
+      );
+      await topology.publish('in', { type: 'job', partitionkey: 'd/urgent', priority: 1 });
+      assert.equal(await next(1), ['d/urgent']);
+      assert.ok((await next(9)).includes('d/urgent'), 'its second step inherits the priority');
+    } finally {
+      await topology.close();
+    }
+  },
+);
 
 t.run();
