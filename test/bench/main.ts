@@ -14,6 +14,7 @@ import { HELP, parseOptions, UsageError } from './options.ts';
 import { profileBench } from './profile-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
+import { stepsBench } from './steps-bench.ts';
 import { streamsBench } from './streams-bench.ts';
 import { tasksBench } from './tasks-bench.ts';
 import { tenantsBench } from './tenants-bench.ts';
@@ -32,6 +33,7 @@ const BENCHES = {
   timeline: timelineBench,
   streams: streamsBench,
   entries: entriesBench,
+  steps: stepsBench,
   tenants: tenantsBench,
   erase: eraseBench,
   events: eventsBench,

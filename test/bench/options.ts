@@ -43,6 +43,7 @@ export const HELP = `npm run bench -- <name> [options]
               an ensemble until its line "ready" and its first acknowledged write (--only ensemble)
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
   entries     a key with 10,000 entries, and labels among 1,000,000 keys (--quick: 300 and 20,000)
+  steps       the time and bytes of a step, in workflows of 100 and 10,000 steps (--quick: a hundredth)
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.

@@ -61,6 +61,7 @@ export const SLOW: readonly string[] = [
   'simulation/tenants',
   'unit/core/ensemble/tree/snapshot',
   'unit/plugins/operators/against-model',
+  'unit/plugins/workflow/long-runs',
   'unit/runtime/app/testing/idle',
   'unit/runtime/app/testing/like-production',
   'unit/runtime/events/pipeline/erase',
