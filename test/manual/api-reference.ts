@@ -8,6 +8,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { withIntroduction } from './api-introductions.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const TOOL = join(ROOT, 'dist/typedoc');
@@ -65,12 +66,12 @@ export async function apiReference(work: string, entries = entryPoints()): Promi
     { name: 'markdown', path: 'pages' },
     { name: 'json', path: 'api.json' },
   ];
-  const plugin = [join(TOOL, 'node_modules/typedoc-plugin-markdown/dist/index.js')];
+  const plugin = [join(TOOL, 'node_modules/typedoc-plugin-markdown/dist/index.js'), join(import.meta.dirname, 'api-parameter-names.js')];
   writeFileSync(join(work, 'typedoc.json'), JSON.stringify({ ...OPTIONS, entryPoints: files, outputs, plugin }));
   await run(process.execPath, [join(TOOL, 'node_modules/typedoc/bin/typedoc')], { cwd: work });
   const { children: modules = [] }: Reflection = JSON.parse(readFileSync(join(work, 'api.json'), 'utf8'));
   return {
-    pages: readPages(join(work, 'pages')),
+    pages: new Map([...readPages(join(work, 'pages'))].map(([name, page]) => [name, withIntroduction(page)])),
     undescribed: modules.flatMap(({ name: module, children = [] }) =>
       children
         .filter((one) => one.variant !== 'reference' && !isDescribed(one))

@@ -163,6 +163,7 @@ export class LiveConfig {
     return { ...entry, config: shown(entry.config) };
   }
 
+  /** @internal */
   get condition(): ConfigCondition {
     return this.#condition;
   }
@@ -216,6 +217,7 @@ export class LiveConfig {
   /**
    * Applies the configuration that another process has applied. Never rejects: `condition` and the log show the outcome.
    * @param data  the data of the znode that holds the latest configuration, or null
+   * @internal
    */
   async follow(data: Uint8Array | null): Promise<void> {
     if (data === null || data.length === 0) return;
@@ -230,6 +232,7 @@ export class LiveConfig {
    * Records the startup configuration if it differs from the last applied one. With other processes, it does so only if
    * that configuration was never applied before: a machine that returns with an old file must not undo later changes.
    * Never rejects.
+   * @internal
    */
   async recordStart(): Promise<void> {
     const { log, loaded, isShared, own } = this.#options;

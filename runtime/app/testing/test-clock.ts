@@ -32,7 +32,7 @@ export class TestClock {
   /** Fractions of milliseconds that the virtual clock has advanced, but the ensemble has not: mtimes are whole. */
   #owedMs = 0;
 
-  /** Use `TestEnsemble.clock`. */
+  /** @internal Use `TestEnsemble.clock`. */
   constructor({ supervisor, virtual, heldAtMs, isCutOff }: TestClockParts) {
     this.#supervisor = supervisor;
     this.#virtual = virtual;

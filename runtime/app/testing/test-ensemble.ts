@@ -55,7 +55,7 @@ export class TestEnsemble {
   readonly #clients: TestClients;
   #closing: Promise<void> | null = null;
 
-  /** Use `startTestEnsemble`. */
+  /** @internal Use `startTestEnsemble`. */
   constructor(ensemble: Ensemble, { dataDir, inMemory }: EnsembleConfig, startedWith: StartedWith) {
     this.#ensemble = ensemble;
     this.#isInMemory = inMemory;

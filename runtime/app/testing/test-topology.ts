@@ -187,7 +187,7 @@ export class TestTopology extends Operations {
   /** When the last `play` began. */
   #playedMs: number;
 
-  /** Use `testTopology`. */
+  /** @internal Use `testTopology`. */
   constructor(parts: TopologyParts) {
     super();
     const { pipelines } = parts;

@@ -1,0 +1,55 @@
+/** How each page of the API reference begins: with the few names that most users need. */
+
+const MAIN_NAMES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  threadkeeper: {
+    defineApp: 'run handlers and workflows in your program',
+    App: 'publish, request and observe events, and read and repair keys',
+    EventInit: 'type an event that you publish',
+    RequestError: 'find out why a request has failed',
+    defineConfig: 'type a configuration module',
+  },
+  'threadkeeper/plugin': {
+    defineHandler: 'write a handler',
+    defineTopic: "type and validate a topic's events",
+    Handling: 'see what a handler gets with its event',
+    HandlerResult: 'see what a handler can return',
+    NonRetryableError: 'fail without a retry',
+    UnavailableError: 'wait for a service without using an attempt',
+  },
+  'threadkeeper/workflow': {
+    defineWorkflow: 'write a workflow',
+    WorkflowContext: 'run steps, wait, and call children',
+    StepOptions: "set a step's retries, timeout and undo",
+    WorkflowRun: "read a run's status and result",
+    retryRun: 'continue a failed run',
+  },
+  'threadkeeper/testing': {
+    testTopology: 'run handlers and workflows on a virtual clock',
+    TestTopology: 'publish events, advance time and inject failures',
+    startTestEnsemble: 'start ZooKeeper and Kafka servers in a test',
+  },
+  'threadkeeper/client': {
+    connectRuntime: 'publish, request and observe from another process',
+    connect: 'connect to ZooKeeper',
+    Client: 'read, write and watch znodes',
+    InterProcessMutex: 'take a lock',
+    LeaderLatch: 'elect a leader',
+  },
+  'threadkeeper/opentelemetry': { default: 'trace events: list this module in `plugins`' },
+};
+
+/**
+ * Adds the table below the page's title.
+ * @throws if the page lacks one of the names
+ */
+export function withIntroduction(page: string): string {
+  const [title = '', ...rest] = page.split('\n');
+  const names = MAIN_NAMES[title.replace('# ', '')];
+  if (names === undefined) return page;
+  const rows = Object.entries(names).map(([name, use]) => {
+    const [, anchor] = new RegExp(`<a id="([^"]+)"></a>\n\n### ${name}(?:\\(\\))?\n`).exec(page) ?? [];
+    if (anchor === undefined) throw new Error(`the page "${title}" has no export ${name}`);
+    return `| [\`${name}\`](#${anchor}) | ${use} |`;
+  });
+  return [title, '', '| start with | to |', '|---|---|', ...rows, ...rest].join('\n');
+}
