@@ -6,6 +6,7 @@
  *                         any of the three ──`--abort` on the old side──▶ moved, the other way
  *
  * From `closing` on, a process whose configuration names the old side holds its pipelines. All moves are in one znode.
+ * Every start compares it with the configuration (E110). Kafka itself stays open to other programs during a move back.
  */
 
 import { propertiesOf } from '../../kit/properties.ts';

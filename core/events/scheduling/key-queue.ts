@@ -4,6 +4,9 @@
  *     first ─▶ committing … ─▶ running … ─▶ cursor ─▶ queued … ─▶ last
  *
  * A linked list, because most queues hold one event and some hold a million.
+ *
+ * Queues are found in a table of fixed size, 48 KiB for each pipeline, and in a Map only after a collision: rehashing a Map takes
+ * an eighth of an event's time in memory.
  */
 
 import { invariant } from '../../kit/assert.ts';

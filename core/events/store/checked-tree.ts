@@ -2,6 +2,10 @@
  * A B+ tree over an engine that may lie. Each page has the checksums of its children, each leaf those of its values, and the head that
  * of the root. So every record that is read is either the one that was saved with the head's mark, or is reported as damage, and a key
  * that is absent from its leaf is truly absent. The engine sees only numbered records.
+ *
+ * After bit flips, engines silently return wrong values or lose keys (E170). The tree also gives synchronous ranges, and opens
+ * with one read. In return, a key that is not cached costs two or three reads, and a change rewrites its page: about 50 µs for a
+ * read among a million keys, and 140 µs for a saved update.
  */
 
 import { type KeyRange, lowerBound, partOf, StoreDamageError, scanKeys, scanParts } from './ordered-store.ts';

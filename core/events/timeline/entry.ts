@@ -6,6 +6,9 @@
  *
  * A JSON string ends at its closing quote, so no key's names fall between those of another. Stamps only grow, so a key's entries
  * are one range of names, oldest first. The pipeline is not stored: its name may change.
+ *
+ * An entry holds the whole state, so it stays readable when earlier ones expire. It is committed with its result, so an event
+ * with a key needs a transaction even without effects.
  */
 
 import type { EntryChanges } from '../entries/entries.ts';

@@ -5,6 +5,7 @@
  * behind its back. An ACL does not tell who wrote the data before, and a stored configuration names code to load. So `claim` leaves a
  * seal once all is closed, and only a configuration that was written after the seal is trusted. Others cannot forge the seal: its parent
  * has had the owners' ACL since its creation (aversion 0), so only an owner can have created it.
+ * So each start reads these ACLs, and a rollback cannot go back beyond the seal.
  */
 
 import { type Acl, Permission } from '../../../core/ensemble/jute/acl.ts';

@@ -7,6 +7,7 @@
  *
  * The order of guests is only a preference. The directory's lock is what allows one owner, and the socket keeps guests from
  * taking the lock of a frozen owner in another container, which looks stale.
+ * So a frozen owner must be killed, and a frozen guest delays the others by 2 s.
  */
 
 import { once } from 'node:events';

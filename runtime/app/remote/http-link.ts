@@ -4,6 +4,7 @@
  *
  * A process that closes its port resets connections whose calls it has not read, and that looks like a crash in the middle of a
  * call. So a change sends its head first, with `expect: 100-continue`, and its body only once the process has answered.
+ * That costs one more round trip.
  */
 
 import { once } from 'node:events';

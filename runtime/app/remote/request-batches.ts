@@ -3,6 +3,8 @@
  *
  * With a connection each, a burst reaches the owner one request at a time, because Node.js accepts one connection per turn. Each
  * request then pays for a commit of its own.
+ *
+ * `connectRuntime` does not batch, because proxies may buffer the stream of replies.
  */
 
 import { raceAbort } from '../../kit/race-abort.ts';

@@ -1,6 +1,9 @@
 /**
  * Finds which events of a repeated publish the previous owner has already stored. It reads the end of the topic, so a publish
  * that is not repeated costs nothing, and the topic needs no `dedupeMs`.
+ *
+ * The read begins at the time of the first attempt. So it works only for `log` topics, and if the clock is not set back by more
+ * than 2 s meanwhile.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';

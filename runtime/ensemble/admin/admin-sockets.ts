@@ -5,6 +5,8 @@
  *
  * Containers may share a temp folder, and then the same port or process id means different processes. So the name also has the
  * namespaces in which these numbers are valid, and a command sees only the sockets of its own network.
+ *
+ * Unlike a port or a file in the data directory, this needs no configuration and works in memory too.
  */
 
 import { createHash } from 'node:crypto';

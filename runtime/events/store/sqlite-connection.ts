@@ -1,4 +1,10 @@
-/** Connects to SQLite: Node.js's own from 22.16 on, and otherwise the optional package `libsql`. Both use the same files. */
+/**
+ * Connects to SQLite: Node.js's own from 22.16 on, and otherwise the optional package `libsql`. Both use the same files.
+ *
+ * Neither needs a compiler. LevelDB (`classic-level`) aborts the process on damaged files, and takes 380 µs for an update instead
+ * of 140 with its mapped files limited to 64 MiB. LMDB maps its whole file. SQLite's price is that saves run on the main thread,
+ * in slices of 4 ms and one longer commit.
+ */
 
 import { createRequire } from 'node:module';
 import { messageOf } from '../../../core/kit/errors.ts';

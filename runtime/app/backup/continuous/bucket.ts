@@ -1,6 +1,9 @@
 /**
  * An S3-compatible bucket as the location of a backup. It contacts no host but the endpoint.
  * Errors quote only the code and the message of a response: the rest may repeat the request, with its token.
+ *
+ * `aws4fetch` signs the requests: it is one small file, and they can be aborted. It knows no roles, so those need a `credentials`
+ * function.
  */
 
 import { createHash, randomUUID } from 'node:crypto';

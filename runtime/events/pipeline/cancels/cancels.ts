@@ -3,6 +3,9 @@
  *
  * The mark covers what is not read yet, and what comes back after a crash. If another process has the key's partition, it finds
  * the mark as it finds redriven events.
+ *
+ * A mark has the partitions' end offsets, so unlike an event it overtakes a backlog. It stays in memory while the pipeline reads
+ * nothing.
  */
 
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';

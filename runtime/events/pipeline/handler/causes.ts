@@ -7,6 +7,9 @@
  *     a timer                    the call that has set it, and its name. Set again, it has another time
  *     a task's outcome           the task's id
  *     anything else              its id and content
+ *
+ * The id is a hash with a check of its topic, so the id alone shows that it is derived. That costs two hashes for an emitted
+ * event, and 29 bytes for a timer.
  */
 
 import { createHash } from 'node:crypto';

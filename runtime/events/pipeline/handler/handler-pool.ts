@@ -7,6 +7,9 @@
  * heap, which V8 enforces at any moment, and separately the memory outside it (ArrayBuffers): a thread over that limit finishes
  * its events and is replaced.
  * With `atomics: 'disabled'` a thread sleeps in its event loop, so a handler's timers and sockets keep working.
+ *
+ * Under `idleMs`, handlers share a thread only to be created once at the start. Each gets its own for work, so a hang or a leak
+ * affects no other. The first event after a pause waits for that thread and for `create`.
  */
 
 import { createRequire } from 'node:module';

@@ -5,6 +5,8 @@
  * advance, by the handler's recent duration: hundreds of instant events, or none that wait. If the guess was wrong and another
  * thread is idle, the events that have not started are taken back. A thread that ends is replaced when there is work for it.
  * With `idleMs`, the threads also end when they have had no work for that long. With tasks, each key has one thread for all its calls.
+ *
+ * A table in shared memory lets this thread take work back, and see what a dead thread was doing. A message costs about 10 µs.
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';

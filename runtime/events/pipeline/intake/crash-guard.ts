@@ -3,6 +3,9 @@
  *
  * The records of all partitions are in one znode. A start without leftover work neither reads nor writes it. A clean stop
  * clears them, and so does a minute or two timeouts without a suspect, so only ends that follow each other count.
+ *
+ * Recording every attempt would cost a sync each. The price is that an event crashes two processes before its attempts count
+ * (E87).
  */
 
 import type { Failure } from '../../../../core/events/results/failure.ts';

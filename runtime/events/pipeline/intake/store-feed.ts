@@ -4,6 +4,9 @@
  *
  * A record belongs to the partition in its key, its home. If the pipeline now reads a topic that lacks this partition, a single process
  * runs the record in another one.
+ *
+ * What is not due costs no memory, so nothing is evicted. While timers are overdue, each event costs a read to find its key's
+ * timer.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';

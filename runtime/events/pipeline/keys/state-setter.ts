@@ -1,6 +1,9 @@
 /**
  * Sends the events of `setState` to a pipeline's index of waiting events, as a redrive does. Those that gather during one transaction
  * share the next, so an import needs few.
+ *
+ * This reuses the usual order, validation and commit, works across processes, and cannot be forged by a producer. It overtakes a
+ * parked or retrying event of its key. Each batch costs two transactions, and a paused pipeline refuses it.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
