@@ -67,7 +67,7 @@ t('it takes orders and payments, follows its flag, and cancels an unpaid order a
 });
 
 t(
-  'the files of getting-started.md and typescript.md compile; the test passes, and the program prints its reminder',
+  'the files of getting-started.md and typescript.md compile; the test passes, and the programs print their results',
   async () => {
     const cwd = join(project, 'guide');
     mkdirSync(cwd);
@@ -78,8 +78,7 @@ t(
     const nodeArgs = ['--import', 'tsx'];
     assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
 
-    const ports = { THREADKEEPER_CLIENT_PORT: '0', THREADKEEPER_UI: '{"port":0}', THREADKEEPER_REPLICAS: '1' };
-    const program = new ThreadkeeperProcess([], { cwd, nodeArgs, main: 'main.ts', env: ports });
+    const program = new ThreadkeeperProcess([], { cwd, nodeArgs, main: 'main.ts' });
     try {
       await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
       assert.is(program.stdout, 'ada left tea\n', program.stderr);
@@ -87,6 +86,8 @@ t(
     } finally {
       await program.kill9();
     }
+    const { stdout, stderr } = await runThreadkeeper([], { cwd, nodeArgs, main: 'checkout.ts' });
+    assert.is(stdout, 'sent the parcel for order-1\n', stderr);
   },
 );
 

@@ -39,7 +39,8 @@ function blocksOf({ text }: Page, language: RegExp): readonly Block[] {
 for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
   // Modules, tests and programs with an rc file are files of a project: see below, and install/shop.test.ts.
-  const own = programs.filter(({ code }) => !/^export default|node:test|await start\(\)/m.test(code));
+  const saved = path === 'docs/getting-started.md' ? [...page.files.values()] : [];
+  const own = programs.filter(({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code));
   for (const { code, line } of own) {
     t(`${path}:${line}: the program does what the page says`, async () => {
       // Programs that connect to servers find them; others start their own.
@@ -79,8 +80,7 @@ for (const { path, page } of pages) {
 
 t('README.md: its handler, rc file and program print the reminder', async () => {
   const project = makePageProject(readPage('README.md'));
-  const env = { THREADKEEPER_CLIENT_PORT: '0', THREADKEEPER_REPLICAS: '1' };
-  const program = new ThreadkeeperProcess([], { cwd: project.path, main: 'main.mjs', env });
+  const program = new ThreadkeeperProcess([], { cwd: project.path, main: 'main.mjs' });
   try {
     await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
     assert.is(program.stdout, 'ada left tea and cups\n', program.stderr);
