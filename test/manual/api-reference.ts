@@ -66,7 +66,10 @@ export async function apiReference(work: string, entries = entryPoints()): Promi
     { name: 'markdown', path: 'pages' },
     { name: 'json', path: 'api.json' },
   ];
-  const plugin = [join(TOOL, 'node_modules/typedoc-plugin-markdown/dist/index.js'), join(import.meta.dirname, 'api-parameter-names.js')];
+  const plugin = [
+    join(TOOL, 'node_modules/typedoc-plugin-markdown/dist/index.js'),
+    join(import.meta.dirname, 'api-parameter-names.js'),
+  ];
   writeFileSync(join(work, 'typedoc.json'), JSON.stringify({ ...OPTIONS, entryPoints: files, outputs, plugin }));
   await run(process.execPath, [join(TOOL, 'node_modules/typedoc/bin/typedoc')], { cwd: work });
   const { children: modules = [] }: Reflection = JSON.parse(readFileSync(join(work, 'api.json'), 'utf8'));

@@ -40,7 +40,9 @@ for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
   // Modules, tests and programs with an rc file are files of a project: see below, and install/shop.test.ts.
   const saved = path === 'docs/getting-started.md' ? [...page.files.values()] : [];
-  const own = programs.filter(({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code));
+  const own = programs.filter(
+    ({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code),
+  );
   for (const { code, line } of own) {
     t(`${path}:${line}: the program does what the page says`, async () => {
       // Programs that connect to servers find them; others start their own.
