@@ -12,7 +12,7 @@ const MAIN_NAMES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     defineHandler: 'write a handler',
     defineTopic: "type and validate a topic's events",
     Handling: 'see what a handler gets with its event',
-    HandlerResult: 'see what a handler can return',
+    StatefulResult: 'see what a handler can return',
     NonRetryableError: 'fail without a retry',
     UnavailableError: 'wait for a service without using an attempt',
   },
