@@ -10,7 +10,7 @@ const PLACES = [
   '/usr/bin/chromium-browser',
   '/usr/bin/google-chrome',
 ];
-const executablePath = PLACES.find((path) => path !== '' && existsSync(path));
+export const executablePath = PLACES.find((path) => path !== '' && existsSync(path));
 
 export const hasBrowser = executablePath !== undefined;
 
