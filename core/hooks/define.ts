@@ -7,7 +7,7 @@
  */
 
 import type { StandardSchema } from '../kit/standard-schema.ts';
-import type { KeyAccess, KeyChangesMatch, KeyDeclarations } from './key-access.ts';
+import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
 import type { Operator } from './operator.ts';
 import type { PluginHooks } from './plugin-hooks.ts';
 import type {
@@ -232,7 +232,7 @@ export function defineHandler<
     HasTasks,
     HasEntries,
     HasLabels,
-    KeyAccess
+    KeyAccess & NoInfer<KnownKey<HasTasks> & KnownKey<HasEntries> & KnownKey<HasLabels>>
   > &
     NoInfer<KeyChangesMatch<HasEntries, HasLabels, OfEvent | OfTimer | OfFailure | OfTask>> &
     NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch | OfFailure | OfTask>> &

@@ -30,6 +30,9 @@ export interface KeyAccess {
   readonly labels: Labels;
 }
 
+/** An event without a key never reaches a handler that declares tasks, entries or labels. */
+export type KnownKey<IsDeclared> = [IsDeclared] extends [true] ? { readonly key: string } : unknown;
+
 type Wrong<Result, Name extends string, Expected> = Result extends { readonly [_ in Name]?: infer Found }
   ? unknown extends Found
     ? never

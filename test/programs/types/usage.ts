@@ -87,4 +87,7 @@ defineHandler({
     onTask: ({ data, result, error }) => ({ state: error ? error.isUncertain : result.toFixed(data.urls.length) }),
   }),
 });
+defineHandler({ name: 'a', tasks: true, create: () => ({ handle: (_, { key }) => ({ state: key.length }) }) });
+defineHandler({ name: 'b', entries: true, create: () => ({ handle: (_, { key }) => ({ state: key.length }) }) });
+defineHandler({ name: 'c', labels: true, create: () => ({ handle: (_, { key }) => ({ state: key.length }) }) });
 defineHandler({ name: 'chores', create: () => ({ handle: () => ({ reply: 1, tasks: ['wash', 'dry'] }) }) });
