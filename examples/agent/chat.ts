@@ -20,6 +20,7 @@ export const chat = defineHandler({
   topic: chats,
   tasks: true,
   entries: true,
+  concurrency: 100,
   create: () => ({
     async handle({ type, data }, { key, entries }) {
       const { id } = data;
@@ -60,7 +61,10 @@ export const agent = defineWorkflow({
           show({ id });
         }
         const value = isAllowed ? await step(toolName, (context) => runTool(toolName, input, context)) : 'Declined.';
-        messages.push({ role: 'tool', content: [{ type: 'tool-result', toolCallId, toolName, output: { type: 'text', value } }] });
+        messages.push({
+          role: 'tool',
+          content: [{ type: 'tool-result', toolCallId, toolName, output: { type: 'text', value } }],
+        });
       }
     }
     throw new Error('the model has not answered in 20 rounds');

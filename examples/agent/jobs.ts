@@ -40,7 +40,7 @@ export const schedule = defineHandler({
   create(_options, { clock }) {
     function timersOf(wanted?: z.infer<typeof Schedule> | null) {
       const next = wanted && new Cron(wanted.cron, { timezone: wanted.timezone }).nextRun(new Date(clock.now()));
-      return { ask: next ? { at: next.getTime() } : null };
+      return { ask: next ? { at: next } : null };
     }
     return {
       handle: ({ data }) => ({ state: data, timers: timersOf(data) }),

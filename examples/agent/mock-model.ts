@@ -10,7 +10,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { z } from 'zod';
 
 const Body = z.object({ messages: z.array(z.object({ role: z.string(), content: z.string().nullish() })) });
-const FILLER = 'These words arrive one by one, so you have time to reload the page, press Stop or restart the server.';
 
 export interface Call extends z.infer<typeof Body> {
   readonly question: string;
@@ -22,10 +21,11 @@ export interface Call extends z.infer<typeof Body> {
 
 export class MockModel {
   readonly calls: Call[] = [];
+  ending = 'These words arrive one by one, so you have time to reload the page, press Stop or restart the server.';
   /** Runs before each word. */
   pace = (_call: Call, _word: number): unknown => pause(150);
   isOverloaded = (_call: Call) => false;
-  readonly #server = createServer((request, response) => {
+  readonly #server = createServer({ keepAliveTimeout: 600_000 }, (request, response) => {
     json(request)
       .then((body) => this.#respond(Body.parse(body), response))
       .catch(() => response.destroy());
@@ -65,7 +65,7 @@ export class MockModel {
       send({ tool_calls: [{ index: 0, id: `call-${number}`, function: { name, arguments: input } }] }, 'tool_calls');
     } else {
       const found = result ? `${result.split('.')[0]} (${result.length} characters). ` : '';
-      const answer = `Answer ${number} to “${question}”. ${found}${FILLER}`;
+      const answer = `Answer ${number} to “${question}”. ${found}${this.ending}`;
       for (const [word, content] of answer.split(/(?= )/).entries()) {
         await this.pace(call, word);
         if (!call.isOpen) return;

@@ -41,7 +41,10 @@ const routes = new Hono()
   .onError((error, c) => {
     console.error(error.message);
     const isRefused = error instanceof RequestError && error.reason === 'dead-letter';
-    return c.text(error.message, isRefused || error instanceof EventFormatError || error instanceof SyntaxError ? 400 : 503);
+    return c.text(
+      error.message,
+      isRefused || error instanceof EventFormatError || error instanceof SyntaxError ? 400 : 503,
+    );
   });
 
 await app.start();

@@ -27,7 +27,8 @@ t('its own tests pass', async () => {
 });
 
 t('in a browser, the screen ends with the stored answer after a reload, a stop, a deploy and a retry', async () => {
-  if (executablePath === undefined) return console.log('install/agent: skipped the browser, there is no Chromium (apt-get install chromium)');
+  if (executablePath === undefined)
+    return console.log('install/agent: skipped the browser, there is no Chromium (apt-get install chromium)');
   assert.match(await run('env', `CHROMIUM=${executablePath}`, 'npm', 'run', 'test:browser'), /pass 5\n/);
 });
 

@@ -105,6 +105,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
+  {
+    from: 'examples/agent/test/',
+    areas: ['examples/agent/'],
+    packages: ['eventsource', 'playwright-core', 'zod'],
+    node: true,
+  },
   { from: 'examples/agent/', areas: ['examples/agent/'], packages: 'dependencies', node: true },
   { from: 'examples/order-workflow/', areas: ['examples/order-workflow/'], packages: 'dependencies', node: true },
   { from: 'examples/', areas: [], packages: 'dependencies', node: true },

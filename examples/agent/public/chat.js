@@ -40,7 +40,8 @@ function addView(id) {
     stop.hidden = Boolean(ended);
     for (const button of [approve, decline]) {
       button.hidden = stop.hidden || !approval;
-      button.onclick = () => put(`/${id}/decision`, { toolCallId: approval.toolCallId, isApproved: button === approve });
+      button.onclick = () =>
+        put(`/${id}/decision`, { toolCallId: approval.toolCallId, isApproved: button === approve });
     }
     // A browser has only six connections to a host, and gives a stream up after a proxy's 502.
     if (ended || approval) source?.close();

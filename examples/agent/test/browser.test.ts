@@ -15,7 +15,9 @@ const service = new Service();
 const { model } = service;
 
 // Like a load balancer, it keeps one address through a deploy.
-const proxy = createServer((socket) => pipeline(socket, connect(Number(new URL(service.url).port), '127.0.0.1'), socket, () => {}));
+const proxy = createServer((socket) =>
+  pipeline(socket, connect(Number(new URL(service.url).port), '127.0.0.1'), socket, () => {}),
+);
 await once(proxy.listen(0, '127.0.0.1').unref(), 'listening');
 const baseURL = `http://127.0.0.1:${z.object({ port: z.number() }).parse(proxy.address()).port}`;
 const context = await browser.newContext({ baseURL, httpCredentials: ADMIN });
@@ -29,10 +31,11 @@ before(async () => {
 });
 after(() => Promise.all([browser.close(), service.close()]));
 
-const screenshot = (name: string, of: Page = page) => of.screenshot({ path: `${SCREENSHOTS}/${name}.png`, fullPage: true });
+const screenshot = (name: string, of: Page = page) =>
+  of.screenshot({ path: `${SCREENSHOTS}/${name}.png`, fullPage: true });
 const shows = (text: string) => until(async () => (await turn.locator('p').textContent()) === text);
 /** The first five words of the model's latest answer. */
-const beginning = () => `Answer ${model.calls.length} to “${model.calls.at(-1)?.question}”. These`;
+const beginning = () => `Answer ${model.calls.length} to “${model.calls.at(-1)?.question}”. All`;
 
 async function ask(question: string) {
   await page.getByLabel('Question').fill(question);

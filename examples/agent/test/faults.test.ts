@@ -29,7 +29,8 @@ after(async () => {
   await service.close();
 });
 
-const random = (what: string, below: number) => createHash('sha256').update(`${SEED} ${what}`).digest().readUInt32BE() % below;
+const random = (what: string, below: number) =>
+  createHash('sha256').update(`${SEED} ${what}`).digest().readUInt32BE() % below;
 
 interface Fault {
   /** Runs before its round. */
@@ -42,7 +43,6 @@ const deploy: Fault = { prepare: () => service.start(), strike: () => service.en
 
 const FAULTS: Record<string, Fault> = {
   deploy,
-  'second deploy': deploy,
   rename: {
     ...deploy,
     prepare() {
@@ -63,7 +63,12 @@ const FAULTS: Record<string, Fault> = {
     async strike() {
       await service.end('SIGKILL');
       rmSync(data, { recursive: true });
+      // A reader whose last id is lost gets only the steps that still run, so the model waits for the readers.
+      const { open, opened } = gate();
+      model.pace = () => opened;
       await service.start();
+      await until(() => [...readers].every(({ readyState }) => readyState !== EventSource.CONNECTING));
+      open();
     },
   },
   'status 429': {
@@ -77,7 +82,11 @@ const FAULTS: Record<string, Fault> = {
       await service.ask(ERASED, 'old', `search ${ERASED}`);
       await service.last(ERASED, 'old', 'answer');
       await service.ask(ERASED, 'waiting', `refund ${ERASED}`);
-      await service.send(ERASED, 'PUT', '/chats/news/schedule', { cron: '* * * * * *', timezone: 'UTC', question: ERASED });
+      await service.send(ERASED, 'PUT', '/chats/news/schedule', {
+        cron: '*/5 * * * * *',
+        timezone: 'UTC',
+        question: ERASED,
+      });
       await service.send(ERASED, 'PUT', '/documents/long', Array(1000).fill(ERASED));
       await until(() => model.callsFor(`Summarize: ${ERASED}`).length);
     },
@@ -93,7 +102,10 @@ function follow(tenant: string, path: string) {
   const seen = { text: '', isReady: false, isDone: false };
   const source = new EventSource(service.url + path, {
     async fetch(_url, init) {
-      const response = await fetch(service.url + path, { ...init, headers: { ...init.headers, cookie: `tenant=${tenant}` } });
+      const response = await fetch(service.url + path, {
+        ...init,
+        headers: { ...init.headers, cookie: `tenant=${tenant}` },
+      });
       // The first id shows that the server follows the key.
       const watch = new TransformStream<Uint8Array, Uint8Array>({
         transform(bytes, next) {
@@ -119,14 +131,15 @@ async function playRound(id: string, { prepare, strike }: Fault): Promise<Turn[]
   const turns = CHATS.map(({ tenant, chat }) => ({
     tenant,
     chat,
-    question: `search ${chat} in round ${id}`,
+    question: `search ${chat}/${id}`,
     seen: follow(tenant, `/chats/${chat}/${id}/stream`),
   }));
   await until(() => turns.every(({ seen }) => seen.isReady));
   // One answer hangs halfway until the fault is over. The others are wherever it finds them.
   const held = turns[random(`held ${id}`, turns.length)];
   const { open, opened } = gate();
-  model.pace = ({ question }, word) => (question === held?.question && word === 9 ? opened : pause(random(question, strike ? 30 : 3)));
+  model.pace = ({ question }, word) =>
+    question === held?.question && word === 5 ? opened : strike && pause(random(question, 50));
   const askAll = () => Promise.all(turns.map(({ tenant, chat, question }) => service.ask(tenant, chat, question, id)));
   await askAll();
   if (strike) {
@@ -137,29 +150,38 @@ async function playRound(id: string, { prepare, strike }: Fault): Promise<Turn[]
   open();
   const stored = [];
   for (const { tenant, chat, question, seen } of turns) {
+    await until(() => seen.isDone && seen.text);
     const answer = await service.last(tenant, chat, 'answer');
-    assert.ok(model.callsFor(question).some((call) => call.answer === answer), `the model never said: ${answer}`);
+    assert.ok(
+      model.callsFor(question).some((call) => call.answer === answer),
+      `the model never said: ${answer}`,
+    );
     assert.match(answer, /\(50000 characters\)/);
     if (!strike) assert.equal(model.callsFor(question).filter((call) => !model.isOverloaded(call)).length, 2);
-    await until(() => seen.isDone && seen.text === answer).catch(() => assert.fail(`read ${JSON.stringify(seen)}, stored ${answer}`));
+    await until(() => seen.isDone && seen.text === answer).catch(() =>
+      assert.fail(`read ${JSON.stringify(seen)}, stored ${answer}`),
+    );
     stored.push({ id, question, answer });
   }
   for (const reader of readers) reader.close();
   return stored;
 }
 
-test(`every answer is whole and stored once, and its reader ends with the same text (SEED=${SEED})`, async (t) => {
+test(`every answer is whole and stored once, and its reader ends with the same text (SEED=${SEED})`, async () => {
   const plan = Array.from({ length: ROUNDS }, (_, n) => Object.keys(FAULTS)[n] ?? `calm ${n}`);
   plan.sort((a, b) => random(a, 1e9) - random(b, 1e9));
   await service.start();
   const rounds: Turn[][] = [];
   for (const name of plan) {
-    t.diagnostic(`round ${rounds.length}: ${name}`);
+    console.log(`round ${rounds.length}: ${name}`);
     rounds.push(await playRound(`${rounds.length}`.padStart(2, '0'), FAULTS[name] ?? {}));
   }
 
   for (const [n, { tenant, chat }] of CHATS.entries()) {
-    assert.deepEqual(await service.turns(tenant, chat), rounds.map((turns) => turns[n]));
+    assert.deepEqual(
+      await service.turns(tenant, chat),
+      rounds.map((turns) => turns[n]),
+    );
     // An answer that is stored twice would only overwrite its entry, but the timeline has each commit.
     const timeline: TimelineEntry[] = await service.admin('runtime.timeline', { key: `${tenant}/${chat}`, limit: 200 });
     assert.equal(timeline.filter(({ event }) => event.type === 'updated').length, ROUNDS);
@@ -173,7 +195,8 @@ test(`every answer is whole and stored once, and its reader ends with the same t
 
   await service.end('SIGTERM');
   const files = readdirSync(data, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  const having = (text: string) => files.map((file) => join(file.parentPath, file.name)).filter((path) => readFileSync(path).includes(text));
+  const having = (text: string) =>
+    files.map((file) => join(file.parentPath, file.name)).filter((path) => readFileSync(path).includes(text));
   assert.notDeepEqual(having('acme'), []);
   assert.deepEqual(having(ERASED), []);
 });

@@ -47,7 +47,10 @@ test('a document shows its progress, and a retry repeats only its failed section
   await until(async () => (await progress()).status === 'failed');
   await service.command('events', 'runs', 'retry', 'document', '--all');
   const summaries = await until(async () => (await progress()).summaries);
-  assert.deepEqual(summaries, texts.map((text) => model.calls.findLast(({ question }) => question.endsWith(text))?.answer));
+  assert.deepEqual(
+    summaries,
+    texts.map((text) => model.calls.findLast(({ question }) => question.endsWith(text))?.answer),
+  );
   assert.equal(model.callsFor('page').length, 13);
 });
 
@@ -71,7 +74,7 @@ test('a tenant gets five calls of the model, all get twenty, and a paid tenant g
 
 test('a schedule asks its question again and again, until it is removed', async () => {
   const set = (schedule: unknown) => service.send('ada', 'PUT', '/chats/news/schedule', schedule);
-  await set({ cron: '* * * * * *', timezone: 'Europe/Paris', question: 'What is new?' });
+  await set({ cron: '*/2 * * * * *', timezone: 'Europe/Paris', question: 'What is new?' });
   await until(async () => (await service.turns('ada', 'news')).filter(({ answer }) => answer).length >= 2);
   await set(null);
   assert.equal((await service.admin('runtime.statusOf', { pipeline: 'schedule' })).timers, 0);

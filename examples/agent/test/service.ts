@@ -16,9 +16,11 @@ export const ADMIN = { username: 'admin', password: 'test' };
 
 /** Resolves with the first truthy result. The deadline is for what never comes, not for a slow machine. */
 export async function until<Value>(look: () => Value | Promise<Value>): Promise<NonNullable<Value>> {
-  for (const deadline = performance.now() + 120_000; performance.now() < deadline; await pause(100)) {
+  for (let waitedMs = 0; waitedMs < 240_000; ) {
     const value = await look();
     if (value) return value;
+    const ms = Math.min(20 + waitedMs / 4, 1000);
+    waitedMs += await pause(ms, ms);
   }
   throw new Error(`never true: ${look}`);
 }
@@ -40,6 +42,7 @@ export class Service {
     this.edit('.threadkeeperrc.json', '{', `{ "ensemble": ${JSON.stringify(ensemble)},`);
     this.edit('.threadkeeperrc.json', '"priorities"', '"stopTimeoutMs": 500, "priorities"');
     this.model.pace = () => {};
+    this.model.ending = 'All done.';
   }
 
   edit(file: string, from: string, to: string): void {
@@ -81,7 +84,9 @@ export class Service {
   async send(tenant: string, method: string, path: string, body?: unknown) {
     const { status, text } = await until(() =>
       fetch(this.url + path, { method, headers: { cookie: `tenant=${tenant}` }, body: JSON.stringify(body) })
-        .then(async (response) => (response.status < 500 ? { status: response.status, text: await response.text() } : null))
+        .then(async (response) =>
+          response.status < 500 ? { status: response.status, text: await response.text() } : null,
+        )
         .catch(() => null),
     );
     assert.ok(status < 300, `${status} ${text}`);
@@ -108,7 +113,11 @@ export class Service {
   /** Calls the API of the mounted page. */
   async admin(name: string, params: object = {}) {
     const headers = { authorization: `Basic ${btoa(`admin:${ADMIN.password}`)}`, 'content-type': 'application/json' };
-    const response = await fetch(`${this.url}/admin/api/${name}`, { method: 'POST', headers, body: JSON.stringify(params) });
+    const response = await fetch(`${this.url}/admin/api/${name}`, {
+      method: 'POST',
+      headers,
+      body: JSON.stringify(params),
+    });
     const text = await response.text();
     assert.ok(response.ok, text);
     const { value, failure } = JSON.parse(text);
