@@ -12,6 +12,7 @@ import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { damageRead, endDamage } from '../support/store-damage.ts';
 import { assert, suite } from '../support/suite.ts';
+import { withVirtualDeadlines } from '../support/virtual-deadlines.ts';
 
 const t = suite('simulation/event path with tasks');
 t.after.each(endDamage);
@@ -20,6 +21,8 @@ t.after.each(() => PathRig.closeAll());
 const STEPS = 80;
 const SLOTS = 2;
 const TIMEOUT_MS = 2000;
+/** How long a reload waits for the calls that it has aborted. */
+const ABORTED_MS = 500;
 const NEVER = new AbortController().signal;
 const KINDS = [
   'quick',
@@ -99,7 +102,11 @@ class World {
     });
   }
 
-  async play(): Promise<void> {
+  play(): Promise<void> {
+    return withVirtualDeadlines(this.#rig.clock, () => this.#play());
+  }
+
+  async #play(): Promise<void> {
     const rig = this.#rig;
     await rig.restart();
     for (let step = 0; step < STEPS; step += 1) {
@@ -109,7 +116,7 @@ class World {
       await this.#disturb();
       if (step === STEPS / 2) await this.#erase();
     }
-    // Stops and reloads take real time, so a seed's runs differ a little. Nothing replaces these, so each run reaches every end.
+    // Nothing replaces these, so each run reaches every end.
     for (const kind of KINDS) await this.#send(kind, kind);
     await this.#setPaused(false);
     await rig.clock.advance(300_000);
@@ -177,8 +184,7 @@ class World {
       !running.some((one) => one.key === key && one.name === name),
       `E192: two calls of ${key}/${name} at once`,
     );
-    const own = running.filter((one) => this.#calls.includes(one, this.#firstCall));
-    this.#check(new Set([key, ...own.map((one) => one.key)]).size <= SLOTS, 'E193: too many keys run');
+    this.#checkSlots(key, running);
     this.#check((this.#ids.get(job.id) ?? id) === id, `E190: ${job.id} has a new id`);
     this.#check(Number(resumed) >= (this.#checkpoints.get(job.id) ?? -1), `E190: ${job.id} has lost its checkpoint`);
     const later = this.#sent.slice(Number(job.id) + 1).find((one) => one.key === key && one.name === name);
@@ -187,6 +193,14 @@ class World {
       `E192: ${job.id} starts after its abort`,
     );
     this.#ids.set(job.id, id);
+  }
+
+  #checkSlots(key: string, running: readonly Call[]): void {
+    const isAbandoned = (call: Call): boolean =>
+      !this.#calls.includes(call, this.#firstCall) &&
+      (call.abortedMs ?? Infinity) + ABORTED_MS <= this.#rig.clock.now();
+    const keys = running.filter((call) => !isAbandoned(call)).map((call) => call.key);
+    this.#check(new Set([key, ...keys]).size <= SLOTS, 'E193: too many keys run');
   }
 
   #checkOutcome({ key, result, error }: TaskOutcome, job: Job, { events }: Ledger): void {
