@@ -159,6 +159,37 @@ t('the timeline of a key moves to Kafka with its state, and survives the loss of
   );
 });
 
+t('a backlog that was read ahead moves there and back, and runs once, in the order of its keys', async () => {
+  const limit = (perTenant: { readonly perSecond?: number }): void => {
+    flow = { ...flow, pipelines: [{ ...COUNTER, handler: { ...COUNTER.handler, limits: { perTenant } } }] };
+  };
+  const numbers = Array.from({ length: 40 }, (_, n) => n);
+  limit({ perSecond: 0.0001 });
+  await restart('log');
+  for (const [round, side] of (['kafka', 'log'] as const).entries()) {
+    await app.publish(
+      'orders',
+      numbers.slice(20 * round, 20 * (round + 1)).map((n) => event(`acme/${n % 4}`, n)),
+    );
+    // Each start allows one call.
+    await eventually(
+      () =>
+        app.pipelines.status().pipelines.every(({ stored, inFlight }) => stored === 19 * (round + 1) && inFlight === 0),
+      { withinMs: 60_000 },
+    );
+    // Otherwise the move would first try to drain it.
+    await app.pipelines.pause('counter');
+    await moveAll(side);
+    if (side === 'log') limit({});
+    await restart(side);
+    await app.pipelines.resume('counter');
+  }
+  await eventually(() => calls.length >= numbers.length);
+  await app.pipelines.drain('counter');
+  const byKey = (a: unknown, b: unknown): number => (Number(a) % 4) - (Number(b) % 4);
+  assert.equal(calls.toSorted(byKey), numbers.toSorted(byKey));
+});
+
 t('there and back twice under load, every generated event takes effect once', async () => {
   let last = Infinity;
   let next = 0;

@@ -120,4 +120,54 @@ t(
   },
 );
 
+t('erasing a tenant ends its workflows and the children that they call, and leaves those of others', async () => {
+  const started: string[] = [];
+  let release = (): void => {};
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const parent = defineWorkflow({
+    name: 'parent',
+    startOn: 'job',
+    async run(_, { key, call, map, step }) {
+      await map([0, 1], (n) =>
+        call(`part ${n}`, 'parts', { type: 'job', partitionkey: `${key}/${n}` }, { cancelWith: 'stop' }),
+      );
+      await step('end', () => void started.push(key));
+    },
+  });
+  const child = defineWorkflow({
+    name: 'child',
+    startOn: 'job',
+    cancelOn: 'stop',
+    run: (_, { key, step }) =>
+      step('work', () => {
+        started.push(key);
+        return released;
+      }),
+  });
+  const limits = { perTenant: { concurrent: 1 } };
+  const topology = await testTopology({
+    propagator: 'log',
+    pipelines: [
+      { name: 'parents', topic: 'in', handler: { use: parent, limits } },
+      { name: 'children', topic: 'parts', handler: { use: child, concurrency: 4, limits } },
+    ],
+  });
+  try {
+    await topology.publish('in', [...jobs('a', 3), ...jobs('b', 1)]);
+    await topology.advance(3000);
+    assert.equal(started.map(([tenant]) => tenant).sort(), ['a', 'b']);
+    assert.is((await topology.erase({ prefix: 'a/' })).found?.count, 9);
+    release();
+    await topology.advance(600_000);
+    assert.equal(
+      started.slice(2).map(([tenant]) => tenant),
+      ['b', 'b'],
+    );
+    assert.is(started.at(-1), 'b/0');
+    assert.is((await topology.erase({ prefix: 'a/' })).found?.count, 0);
+  } finally {
+    await topology.close();
+  }
+});
+
 t.run();

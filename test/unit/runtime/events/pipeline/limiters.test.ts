@@ -103,4 +103,25 @@ t("a task's limiter replaces the handler's; a wrong name fails, and a removed on
   await assert.rejects(reloadWith(rig, {}), /handler.limiter.*section "limiters", which has none/s);
 });
 
+t('tasks get their turns at a busy limiter if another limiter keeps a slot free for them', async () => {
+  const started: string[] = [];
+  const use = defineHandler({
+    name: 'mixed',
+    tasks: true,
+    create: (_, { clock }) => ({
+      handle: ({ id }) => ({ tasks: { job: { limiter: id.startsWith('api') ? 'api' : 'local' } } }),
+      runTask: ({ key }, { signal }) => clock.wait(started.push(key) && key.startsWith('api') ? 1 : 333, signal),
+    }),
+  });
+  const pipelines = [
+    { name: 'other', topic: 'in', handler: { use: () => {}, limiter: 'api' } },
+    { name: 'mixed', topic: 'in', handler: { use, concurrency: 3 } },
+  ];
+  const limiters = { api: { perSecond: 10, burst: 1 }, local: { concurrent: 2 } };
+  const rig = await PathRig.start({ handler: () => ({}), config: { limiters, pipelines } });
+  await rig.publish([...keys(20, 'api'), ...keys(40)]);
+  await rig.clock.advance(2050);
+  assert.is(started.filter((key) => key.startsWith('api')).length, 10);
+});
+
 t.run();
