@@ -41,7 +41,7 @@ export interface Delivery {
   readonly topicId?: string | undefined;
   /**
    * Operators can turn one event into several. This is the event's index among those with the same offset. Absent means
-   * 0.
+   * 0. It also tells equal redriven events apart.
    */
   readonly outputIndex?: number | undefined;
 }

@@ -5,7 +5,6 @@
  * A key has three timers: `continue` for its next deadline, `forget` after its end, and `retry` from `retryRun`.
  */
 
-import { createHash } from 'node:crypto';
 import {
   type CloudEvent,
   type FailedCall,
@@ -23,6 +22,7 @@ import {
 import { type CachedRun, RunCache } from './cache.ts';
 import { addEarlyEvent, expireEarlyEvents, takeEarlyCancel } from './early-events.ts';
 import { messageOf, propertiesOf } from './errors.ts';
+import { idsOfRun } from './ids.ts';
 import type { Workflow } from './replay.ts';
 import { isRetried } from './retry.ts';
 import type { RunHead, StoredStep, TaskData } from './run.ts';
@@ -71,7 +71,7 @@ export class WorkflowHandler {
       // A topic in memory has no records, and so no timestamps.
       const storedAtMs = Math.min(nowMs, call.timeMs ?? (Date.parse(event.time ?? '') || nowMs));
       if (head.status === 'not-started') expireEarlyEvents(turn);
-      if (event.type === startOn) return await this.#onStart(turn, event, call.replyLater(), storedAtMs);
+      if (event.type === startOn) return await this.#onStart(turn, event, call, storedAtMs);
       const isCancel = event.type === cancelOn && head.status === 'running';
       if (isCancel) turn.abortOnCancel();
       if (isCancel && head.retry === 'requested') delete head.retry;
@@ -82,17 +82,16 @@ export class WorkflowHandler {
     });
   }
 
-  async #onStart(turn: Turn, event: CloudEvent, caller: string | null, storedAtMs: number): Promise<void> {
+  async #onStart(turn: Turn, event: CloudEvent, call: Call, storedAtMs: number): Promise<void> {
+    const caller = call.replyLater();
     const { run } = turn;
     const { head } = run;
-    const { key, warn } = turn.cached.services;
+    const { warn } = turn.cached.services;
     if (head.status === 'not-started') {
       const stored = copyOf(event);
       const checked = await check(this.#workflow.input, stored.data, 'the event that starts the run');
       if ('error' in checked) throw checked.error;
-      // The same event gives the same ids, also if it is sent again after a lost disk.
-      const hash = createHash('sha256').update(JSON.stringify([this.#context.pipeline, key, event.source, event.id]));
-      Object.assign(head, { status: 'running', id: hash.digest('hex').slice(0, 24), startedAtMs: run.nowMs });
+      Object.assign(head, { status: 'running', ...idsOfRun(this.#context.pipeline, call), startedAtMs: run.nowMs });
       head.bytes += sizeOf(stored.data);
       run.setStart({ event: stored, output: writeOutput(stored.data, checked.value) });
       if (takeEarlyCancel(turn, storedAtMs)) turn.cancel();

@@ -32,6 +32,8 @@ export interface RunHead
   > {
   /** Differs after each commit. A cached run is used only if it has the same. */
   token: string;
+  /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
+  cause?: string;
   /** The last number that a step or an event was given. */
   order: number;
   /** Of its results and early events. */

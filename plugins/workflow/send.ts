@@ -9,6 +9,7 @@ import {
 } from '../../core/hooks/index.ts';
 import type { CallOptions } from './context.ts';
 import { failureOf, messageOf, stepErrorOf, UsageError } from './errors.ts';
+import { causeIn, digestOf } from './ids.ts';
 import { faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
@@ -81,7 +82,7 @@ export abstract class Send extends Request {
   protected addressed(event: EventInit, suffix = ''): EmittedEvent {
     const { start, head } = this.replay.run;
     const traced = start === undefined ? event : withTraceOf(start.event, event);
-    return { topic: this.topicName, event: traced, idFrom: `${head.id}${suffix}:${this.id}` };
+    return { topic: this.topicName, event: traced, idFrom: causeIn(head, `${suffix}:${this.id}`) };
   }
 }
 
@@ -104,7 +105,8 @@ class Call extends Send {
     const { cancelWith, timeoutMs, pipeline } = this.options;
     const { partitionkey = this.event.subject } = this.event;
     const round = record.round === undefined ? '' : `.${record.round}`;
-    const event = { ...this.event, workflowcall: round === '' ? 'first' : 'retry' };
+    const workflowstep = digestOf(run.head.id, round, this.id);
+    const event = { ...this.event, workflowstep, workflowcall: round === '' ? 'first' : 'retry' };
     if (cancelWith !== undefined && partitionkey !== undefined)
       record.cancel = this.addressed({ type: cancelWith, partitionkey }, `${round}:cancel`);
     const request = { ...this.addressed(event, round), pipeline };

@@ -13,6 +13,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { NonRetryableError, type TaskContext, type TaskOutcome, type TaskSetting } from '../../core/hooks/index.ts';
 import type { StepContext, StepOptions } from './context.ts';
 import { failureOf, messageOf, propertiesOf, USAGE_CODE } from './errors.ts';
+import { causeIn } from './ids.ts';
 import { faultInOptions, RETRY_OPTIONS } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
@@ -86,7 +87,10 @@ export class Step extends Request {
     try {
       await this.#call({ warn, inside, emits }, () => this.options.undo?.(copyOf(record.result), context));
       return await Promise.all(
-        emits.map(async (checked, n) => ({ ...(await checked()), idFrom: `${context.id}:${n}` })),
+        emits.map(async (checked, n) => ({
+          ...(await checked()),
+          idFrom: causeIn(this.replay.run.head, `${context.id}:${n}`),
+        })),
       );
     } catch (error) {
       if (this.#isRetried(record, task, error))

@@ -83,7 +83,7 @@ export class Resender {
   /** @throws RangeError if the index is full */
   async send(letters: readonly DeadLetter[], { subscription, settles, writer }: Settling): Promise<void> {
     const { intake, storedName, signal } = this.#parts;
-    const { waiting, published } = await this.#route(letters);
+    const { waiting, published } = await this.#route(letters, settles);
     const publishes: TopicEvents[] = [];
     // A crash before the letters are settled sends these events twice, but never loses them.
     for (const { topic, event } of published) {
@@ -103,18 +103,21 @@ export class Resender {
     if (!isJoint) await subscription?.settle(settles);
   }
 
-  async #route(letters: readonly DeadLetter[]) {
+  async #route(letters: readonly DeadLetter[], found: readonly Delivery[]) {
     const { topics, storedName } = this.#parts;
     const waiting: Encoded[] = [];
     const published: { readonly topic: Topic; readonly event: CloudEvent }[] = [];
-    for (const letter of letters) {
+    for (const [index, letter] of letters.entries()) {
       const redriven = this.#eventOf(letter);
       const isOfKey = redriven !== null && isRemembered(redriven);
       if (redriven === null || (this.#discards && !isOfKey) || this.#isOrphaned(redriven, letter)) continue;
       if (this.#edited !== null && !isOfKey) await this.#checkEdited(redriven, letter);
       const event = this.#discards ? discardOf(redriven) : redriven;
       const intake = this.#intakeFor(letter);
-      const encoded = intake === null ? null : await this.#encode(event, letter, intake);
+      // Equal events are distinct causes. One that has no offset of its own takes its letter's.
+      const outputIndex =
+        letter.offset !== null && letter.offset >= 0 ? letter.offset : (found[index]?.offset ?? index);
+      const encoded = intake === null ? null : await this.#encode({ event, outputIndex }, letter, intake);
       if (encoded !== null) waiting.push(encoded);
       if (encoded !== null || this.#discards) continue;
       const topic = topics.named(this.#to ?? letter.topic);
@@ -149,7 +152,11 @@ export class Resender {
   }
 
   /** Null if the index cannot take it. */
-  async #encode(event: CloudEvent, letter: DeadLetter, intake: RedriveIntake): Promise<Encoded | null> {
+  async #encode(
+    { event, outputIndex }: Pick<Delivery, 'event' | 'outputIndex'>,
+    letter: DeadLetter,
+    intake: RedriveIntake,
+  ): Promise<Encoded | null> {
     const { store, topic } = intake;
     if (intake.storeRoom <= 0 && !this.#discards) {
       throw new RangeError(
@@ -167,7 +174,7 @@ export class Resender {
     // What the schema has refused was never decoded, and the schema may have been corrected since.
     const [delivery = plain] = letter.cause.hook === 'schema' && this.#edited === null ? await topic.read([plain]) : [];
     const opened = store.kind === 'durable' ? await store.topic.own.create().catch(String) : null;
-    const encoded = typeof opened === 'string' ? opened : store.encodeRedriven(delivery);
+    const encoded = typeof opened === 'string' ? opened : store.encodeRedriven({ ...delivery, outputIndex });
     if (typeof encoded !== 'string') return encoded;
     if (!this.#hasWarned)
       this.#parts.seams.log.warn(

@@ -37,7 +37,8 @@ export function causeOf(delivery: Delivery, record: string | null): string {
   }
   if (isOutcome(delivery)) return deriveId(id);
   const timer = isFiring(delivery) ? timerIn(event) : null;
-  if (timer === null) return deriveId(topic, partition, key, source, id, time, event.type, textOf(event.data));
+  if (timer === null)
+    return deriveId(topic, partition, outputIndex, key, source, id, time, event.type, textOf(event.data));
   return deriveId(key, timer.name, parseKeyRecord(record).setBy?.get(timer.name)?.[0] ?? timer.atMs);
 }
 

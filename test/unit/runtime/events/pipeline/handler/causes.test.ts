@@ -3,6 +3,8 @@ import { emitIdOf } from '../../../../../../core/events/envelope/emit-id.ts';
 import { type CloudEvent, completeEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { firingOf, KEY_RECORD_MAX, timerDelivery } from '../../../../../../core/events/state/key-record.ts';
 import { identityOf, isNewlyEmitted } from '../../../../../../core/events/topics/dedupe-window.ts';
+import { NonRetryableError } from '../../../../../../core/hooks/index.ts';
+import { defineWorkflow } from '../../../../../../plugins/workflow/index.ts';
 import { testTopology } from '../../../../../../runtime/app/testing/test-topology.ts';
 import { CallSignal, callEvent, handlingOf } from '../../../../../../runtime/events/pipeline/handler/call-handler.ts';
 import { systemClock } from '../../../../../../runtime/events/shared/seams.ts';
@@ -120,6 +122,49 @@ causes('equal events pass a handler, operators and dedupeMs, and keep identities
   const identities = topology.events('last').map(({ event }) => emitIdOf(event, 'last'));
   await topology.close();
   assert.is(new Set([null, ...identities]).size, 3);
+});
+
+causes('equal dead letters are distinct causes, in each redrive', async () => {
+  for (const redrives of [1, 2]) {
+    const handler = (event: CloudEvent) => {
+      if (event.redrives !== redrives) throw new NonRetryableError('not yet');
+      return { events: [CHARGE] };
+    };
+    const pipelines = [{ name: 'billing', topic: 'in', handler }];
+    const topology = await testTopology({ propagator: 'log', topics: { out: {} }, pipelines });
+    await topology.publish('in', [ORDER, ORDER]);
+    for (let n = 0; n < redrives; n++) await topology.redrive('billing');
+    const ids = topology.events('out').map(({ event }) => event.id);
+    await topology.close();
+    assert.is(new Set(ids).size, 2);
+  }
+});
+
+causes("a key's later run emits other ids, unless its start also repeats the time. Step ids stay", async () => {
+  const stepIds = new Set<string>();
+  const handler = defineWorkflow({
+    name: 'flow',
+    startOn: 'order',
+    keepMs: 1000,
+    async run(_, { key, step, emit, call }) {
+      await step('charge', ({ id }) => void stepIds.add(id), { undo: () => emit('refund', 'out', { type: 'refund' }) });
+      await emit('charged', 'out', { type: 'charge' });
+      if (key === 'child') return;
+      await call('child', 'in', { type: 'order', partitionkey: 'child' });
+      throw new NonRetryableError('sold out');
+    },
+  });
+  const pipelines = [{ name: 'flow', topic: 'in', handler }];
+  const topology = await testTopology({ propagator: 'log', topics: { out: {} }, pipelines });
+  const dated = { ...ORDER, time: '2020-02-02T00:00:00Z' };
+  const plain = { id: ORDER.id, source: ORDER.source, type: 'order', partitionkey: 'ada' };
+  for (const start of [ORDER, ORDER, plain, plain, dated, dated]) {
+    await topology.publish('in', start);
+    await topology.advance(5000);
+  }
+  const ids = topology.events('out').map(({ event }) => event.id);
+  await topology.close();
+  assert.equal([ids.length, new Set(ids).size, stepIds.size], [18, 15, 2]);
 });
 
 causes.run();

@@ -1,0 +1,28 @@
+/**
+ * The two identities of a run. Step ids depend on the starting event's id, so they stay if you send it again after a lost disk.
+ * The ids of events also depend on its time: a key's later run may start with the same id, and `sql` would skip what it emits.
+ */
+
+import { createHash } from 'node:crypto';
+import { type Delivery, emitIdOf } from '../../core/hooks/index.ts';
+import type { RunHead } from './run.ts';
+
+export function idsOfRun(pipeline: string, { topic, offset, key, event }: Delivery): Pick<RunHead, 'id' | 'cause'> {
+  const emitId = emitIdOf(event, topic);
+  // A child takes its id from its parent's call. A copy of that event does not.
+  const ofCall = emitId === event.id ? event.workflowstep : undefined;
+  return {
+    id: digestOf(pipeline, key ?? '', event.source, ofCall ?? event.id),
+    // An event that is emitted again has another time.
+    cause: digestOf(emitId ?? event.time ?? offset),
+  };
+}
+
+/** The `idFrom` of an event that the run sends. */
+export function causeIn({ id, cause = '' }: RunHead, name: string): string {
+  return `${id}${cause}:${name}`;
+}
+
+export function digestOf(...parts: readonly unknown[]): string {
+  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24);
+}
