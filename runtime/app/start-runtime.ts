@@ -20,7 +20,6 @@ import { withoutSettings } from './config/environment.ts';
 import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from './config/load.ts';
 import { followProblems } from './config/pipelines.ts';
 import { openControlSocket } from './control-socket.ts';
-import { unlistHandlers } from './define-app/handler-list.ts';
 import { startEnsemble } from './ensemble.ts';
 import type { Connect, RunningPorts, Runtime } from './runtime.ts';
 
@@ -149,7 +148,8 @@ async function openHere({
   const address = port === null ? { dataDir, folder: projectOf(start.cwd) } : { port, host: servers[0]?.host ?? '' };
   const page = await startRequests(address, loaded.config.ensemble, log);
   try {
-    if (loaded.adjust === undefined && !loaded.config.ensemble.inMemory) unlistHandlers(dataDir);
+    if (loaded.adjust === undefined && !loaded.config.ensemble.inMemory)
+      (await import('./define-app/handler-list.ts')).unlistHandlers(dataDir);
     const { znodes, plugins, topics, pipelines } = loaded.config;
     const flow = start.pipelines === false ? [] : [...pipelines, ...Object.keys(topics)];
     const toMake = [Object.keys(znodes), plugins, flow].flat();

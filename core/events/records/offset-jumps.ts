@@ -1,24 +1,12 @@
 /**
  * After a restore, each partition continues at a much higher offset, because readers outside have seen the offsets that were lost (E181).
  *
- * That offset is the time of the restore in microseconds. A counter would not do: a backup cannot know how often it has been restored.
  * The skipped offsets get a segment of their own, with one marker at its end. So to every reader they look like a gap of compaction.
  */
 
 import type { OffsetRange } from './offset-ranges.ts';
+import { JUMP_MIN } from './restore-offset.ts';
 import { encodeMarker } from './transaction-marker.ts';
-
-const JUMP_MIN = 300_000;
-/** For a clock that is wrong. */
-const BLIND_JUMP = 10_000_000_000;
-/** Leaves room below 2^53. */
-const OFFSET_MAX = 8e15;
-
-/** @param used  the highest offset that is known to be used or reserved */
-export function offsetAfterRestore(used: number, nowMs: number): number {
-  const byTime = Math.floor(nowMs) * 1000;
-  return byTime >= Math.max(used + JUMP_MIN, BLIND_JUMP) && byTime < OFFSET_MAX ? byTime : used + BLIND_JUMP;
-}
 
 /** It has no producer, so it ends no transaction. Not every client moves past an empty batch, but all move past a marker. */
 export function jumpMarker(timeMs: number): Buffer {

@@ -1,7 +1,7 @@
 /** What a data directory remembers of the restore that it comes from. Backups don't include it: each restore writes its own. */
 
 import { dirname, join } from 'node:path';
-import { offsetAfterRestore } from '../../../core/events/records/offset-jumps.ts';
+import { offsetAfterRestore } from '../../../core/events/records/restore-offset.ts';
 import type { Restore } from '../../../core/hooks/steps.ts';
 import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../ensemble/storage/file-system.ts';

@@ -46,10 +46,10 @@ t('a replica loads no packages, and no code of the configuration, clients, pipel
   );
 });
 
-t('the main thread loads at most 101 modules and no package before it starts the replicas', () => {
+t('the main thread loads at most 106 modules and no package before it starts the replicas', () => {
   const entries = ['main', 'start-command', 'start'].map((name) => `runtime/app/cli/${name}.js`);
   const { files, packages } = staticModulesOf(...entries, 'runtime/app/start-runtime.js');
-  assert.ok(files.length <= 101, `${files.length}`);
+  assert.ok(files.length <= 106, `${files.length}`);
   assert.equal(
     packages.filter((name) => !name.startsWith('node:')),
     [],

@@ -1,6 +1,7 @@
 /** A partition that continues at a higher offset after a restore. */
 
-import { OffsetJumps, offsetAfterRestore } from '../../../../../../core/events/records/offset-jumps.ts';
+import { OffsetJumps } from '../../../../../../core/events/records/offset-jumps.ts';
+import { offsetAfterRestore } from '../../../../../../core/events/records/restore-offset.ts';
 import type { FileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { verifyPartition } from '../../../../../../runtime/events/storage/partition/verify-partition.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
