@@ -21,9 +21,10 @@ import type {
   StepContext,
   StepRecipe,
 } from './steps.ts';
-import { andThen, isTopicDefinition, type TopicRef } from './topic-definition.ts';
+import { andThen, isTopicDefinition, type Maybe, type TopicRef } from './topic-definition.ts';
 import {
   type EmitsMatch,
+  type TaskMethods,
   type TasksMatch,
   type TypedBatchResult,
   type TypedHandler,
@@ -161,11 +162,10 @@ export interface HandlerDefinition<
   create(
     options: Options,
     context: HandlerContext,
-  ):
-    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData, Access>
-    | Promise<
-        TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData, Access>
-      >;
+  ): Maybe<
+    TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, Access> &
+      TaskMethods<NoInfer<HasTasks>, State, OfTask, TaskResult, TaskData, Access>
+  >;
 }
 
 /** The argument of `defineOperator`. */

@@ -167,6 +167,7 @@ export type {
   StepContext,
   StepRecipe,
   Subscription,
+  TaskHandler,
   Timer,
   TopicCursor,
   TopicReading,

@@ -620,16 +620,20 @@ export interface Handler<State = unknown> {
   handleBatch?(events: readonly CloudEvent[], handlings: readonly Handling[]): Returned<HandlerResult>;
   /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State>): Returned<StatefulResult<State>>;
-  /** Runs a task beside its key, at least once, if the plugin declares `tasks`. It returns JSON. */
-  runTask?(task: Task, context: TaskContext<State>): unknown;
-  /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
-  onTask?(outcome: TaskOutcome, handling: Handling<State>): Returned<StatefulResult<State>>;
   /**
    * Called once when an event or a timer is given up, if the plugin declares `failures`. Its result is committed with the dead
    * letter. If it throws or times out, the dead letter is committed alone.
    */
   onFailure?(failed: FailedCall, handling: Handling<State>): Returned<StatefulResult<State> & FailureVerdict>;
   close?(): void | Promise<void>;
+}
+
+/** A `Handler` whose plugin declares `tasks`. Other handlers may use these names for anything. */
+export interface TaskHandler<State = unknown> extends Handler<State> {
+  /** Runs a task beside its key, at least once. It returns JSON. */
+  runTask?(task: Task, context: TaskContext<State>): unknown;
+  /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
+  onTask?(outcome: TaskOutcome, handling: Handling<State>): Returned<StatefulResult<State>>;
 }
 
 /** How to create a step. The runtime validates the options with the schema, then passes them to `create`. */

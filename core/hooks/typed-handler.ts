@@ -10,7 +10,7 @@ import { type CloudEvent, type EventInit, isRecord } from '../events/envelope/en
 import { NonRetryableError } from '../events/results/failure.ts';
 import { isLaterReply } from '../events/results/reply.ts';
 import { propertiesOf } from '../kit/properties.ts';
-import type { FailedCall, FailureVerdict, Handler, Handling, Timer } from './steps.ts';
+import type { FailedCall, FailureVerdict, Handler, Handling, TaskHandler, Timer } from './steps.ts';
 import type { Task, TaskContext, TaskOutcome, TaskSettings } from './tasks.ts';
 import {
   andThen,
@@ -64,9 +64,6 @@ export interface TypedHandler<
   OfTimer = TypedResult<State, Topic>,
   OfBatch = TypedBatchResult,
   OfFailure = TypedResult<State, Topic> & FailureVerdict,
-  OfTask = TypedResult<State, Topic>,
-  TaskResult = unknown,
-  TaskData = unknown,
   Access = unknown,
 > extends Pick<Handler, 'close'> {
   /** Handles one event. Events with the same key run one at a time, in order. Throwing fails only this event. */
@@ -78,16 +75,24 @@ export interface TypedHandler<
   handleBatch?(events: readonly EventOf<Topic>[], handlings: readonly HandlingOf<Topic>[]): Returned<OfBatch>;
   /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State> & Access): Returned<OfTimer>;
-  /** Runs a task beside its key, at least once, if the definition has `tasks: true`. It returns JSON. */
-  runTask?(task: Task<TaskData>, context: TaskContext<State>): TaskResult | Promise<TaskResult>;
-  /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
-  onTask?(outcome: TaskOutcome<TaskResult, TaskData>, handling: Handling<State> & Access): Returned<OfTask>;
   /**
    * Called once when an event or a timer is given up, if the definition has `failures: true`. Its result is committed with the
    * dead letter. The event is untyped, because the topic's schema may be what rejected it.
    */
   onFailure?(failed: FailedCall, handling: Handling<State> & Access): Returned<OfFailure>;
 }
+
+interface TypedTaskMethods<State, OfTask, TaskResult, TaskData, Access> {
+  /** Runs a task beside its key, at least once, if the definition has `tasks: true`. It returns JSON. */
+  runTask?(task: Task<TaskData>, context: TaskContext<State>): TaskResult | Promise<TaskResult>;
+  /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
+  onTask?(outcome: TaskOutcome<TaskResult, TaskData>, handling: Handling<State> & Access): Returned<OfTask>;
+}
+
+/** `runTask` and `onTask`. Only a handler that declares tasks is checked: others may use these names for anything. */
+export type TaskMethods<HasTasks, State, OfTask, TaskResult, TaskData, Access> =
+  | TypedTaskMethods<State, OfTask, TaskResult, TaskData, Access>
+  | ([HasTasks] extends [true] ? never : Pick<Handler, 'close'>);
 
 type Emitted<Result> =
   | (Result extends { readonly events?: infer Events } ? ItemOf<Events> : never)
@@ -121,7 +126,7 @@ export type TasksMatch<HasTasks, Result, Data> = [HasTasks] extends [true]
   : unknown;
 
 /** Gives a handler the schema's output, and checks its replies. Data that the schema rejects is not retried. */
-export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
+export function withTopic(handler: TaskHandler, topic: TopicDefinition): TaskHandler {
   const read = (event: CloudEvent): Maybe<CloudEvent> =>
     andThen(readEvent(topic, event), (typed) => {
       if (typed instanceof EventDataError) throw new NonRetryableError(`the event ${typed.message}`);
@@ -130,7 +135,7 @@ export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
   const checked = <Result>(returned: Maybe<Result>): Maybe<Result> =>
     topic.reply === undefined ? returned : andThen(returned, (result) => withCheckedReplies(result, topic));
   const { handle, handleBatch, onTimer, runTask, onTask, onFailure, close } = handler;
-  const typed: Handler = {};
+  const typed: TaskHandler = {};
   if (handle !== undefined) {
     typed.handle = (stored, handling) =>
       andThen(read(stored), (event) => checked(handle.call(handler, event, Object.assign(handling, { event }))));

@@ -8,7 +8,7 @@ import type { Subscription } from 'rxjs';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import type { StreamChunk } from '../../core/events/streams/stream-reader.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
-import type { Clock, Handler } from '../../core/hooks/steps.ts';
+import type { Clock, TaskHandler } from '../../core/hooks/steps.ts';
 import type { TaskContext, TaskOutcome } from '../../core/hooks/tasks.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
@@ -113,7 +113,7 @@ class World {
     this.#rig.options = { ...this.#rig.options, config: { topics, pipelines } };
   }
 
-  #handler(clock: Clock): Handler<Ledger> {
+  #handler(clock: Clock): TaskHandler<Ledger> {
     const add = (state: Ledger, list: keyof Ledger, { id }: Job): Ledger => ({
       ...state,
       [list]: [...state[list], id],

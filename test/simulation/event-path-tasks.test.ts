@@ -5,7 +5,7 @@
  */
 
 import { NonRetryableError } from '../../core/events/results/failure.ts';
-import type { Clock, Handler } from '../../core/hooks/steps.ts';
+import type { Clock, TaskHandler } from '../../core/hooks/steps.ts';
 import type { Task, TaskContext, TaskOutcome } from '../../core/hooks/tasks.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
@@ -129,7 +129,7 @@ class World {
     await this.#checkEnd();
   }
 
-  #handler(clock: Clock): Handler<Ledger> {
+  #handler(clock: Clock): TaskHandler<Ledger> {
     this.#firstCall = this.#calls.length;
     const start = (state: Ledger, job: Job) => ({
       state: { ...state, started: [...state.started, job.id] },

@@ -3,7 +3,7 @@
  * their jobs as events, and even ones as tasks. A model that sees only the handler's calls checks E230 and E231 of core/SPEC.md.
  */
 
-import type { Clock, Handler } from '../../core/hooks/steps.ts';
+import type { Clock, TaskHandler } from '../../core/hooks/steps.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
@@ -110,7 +110,7 @@ class World {
     await start();
   }
 
-  #handler(clock: Clock): Handler {
+  #handler(clock: Clock): TaskHandler {
     for (const state of [this.#running, this.#buckets, this.#passedBy]) state.clear();
     this.#startedMs = clock.now();
     const work = async (id: string, signal: AbortSignal): Promise<undefined> => {

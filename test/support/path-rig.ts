@@ -5,7 +5,7 @@
 
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
-import type { Clock, Handler, Propagator } from '../../core/hooks/steps.ts';
+import type { Clock, Propagator, TaskHandler } from '../../core/hooks/steps.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
 import { MemoryEventLog } from '../../runtime/app/testing/memory-event-log.ts';
@@ -17,7 +17,7 @@ import type { PipelineStatus } from '../../runtime/events/pipeline/status/pipeli
 import { assert } from './suite.ts';
 
 export interface PathOptions<State> {
-  readonly handler: (clock: Clock) => Handler<State>;
+  readonly handler: (clock: Clock) => TaskHandler<State>;
   readonly hasState?: boolean;
   /** What else the handler declares. */
   readonly declares?: {

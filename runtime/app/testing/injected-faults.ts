@@ -5,7 +5,7 @@
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
-import type { Handler } from '../../../core/hooks/steps.ts';
+import type { TaskHandler } from '../../../core/hooks/steps.ts';
 import type { CommitFault } from './map-znodes.ts';
 import type { RunningCalls } from './running-calls.ts';
 
@@ -88,7 +88,7 @@ export class InjectedFaults {
   }
 
   /** Wraps the pipeline's handler, so that its faults occur before each call. */
-  handlerOf(pipeline: string, inner: Handler, calls: RunningCalls): Handler {
+  handlerOf(pipeline: string, inner: TaskHandler, calls: RunningCalls): TaskHandler {
     const { handle, handleBatch, onTimer, runTask, onTask, onFailure, close } = inner;
     const failIfDue = (events: readonly CloudEvent[], signal?: AbortSignal): Promise<void> =>
       this.#failHandler(pipeline, events, signal);

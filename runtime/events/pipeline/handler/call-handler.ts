@@ -32,7 +32,7 @@ import { isSet, type StateChange, unlessConflict } from '../../../../core/events
 import { lineageOf, withTrace } from '../../../../core/events/tasks/lineage.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
-import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/steps.ts';
+import type { Clock, Handling, TaskHandler, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
 import { merged } from '../../../../core/kit/merged.ts';
@@ -46,7 +46,7 @@ import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
 export interface LoadedHandler {
   /** The stored name of its pipeline. Without one, emitted events get no ids. */
   readonly pipeline?: string;
-  readonly handler: Handler;
+  readonly handler: TaskHandler;
   /** As its plugin declares it; null: it has neither state nor timers. */
   readonly state: StandardSchema | true | null;
   readonly clock: Clock;
@@ -208,7 +208,7 @@ function callIdOf(handling: Call, record: string | null): string {
 const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
 
 /** Calls `onFailure`, `onTask`, `onTimer` or `handle`. */
-function callMethod(handler: Handler, handling: Call, timer: Timer | null): unknown {
+function callMethod(handler: TaskHandler, handling: Call, timer: Timer | null): unknown {
   const { event, lastFailure, ended } = handling;
   if (lastFailure !== undefined) {
     const { message, stack = message } = lastFailure;

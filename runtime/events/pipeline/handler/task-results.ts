@@ -8,7 +8,7 @@ import { parseRequest } from '../../../../core/events/task-requests/request-sett
 import { type Lineage, orderText } from '../../../../core/events/tasks/lineage.ts';
 import { type EndedTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
 import { STAMPS_PER_MS } from '../../../../core/events/tenants/lane.ts';
-import type { Clock, Handler, Handling } from '../../../../core/hooks/steps.ts';
+import type { Clock, Handling, TaskHandler } from '../../../../core/hooks/steps.ts';
 import type { TaskOutcome } from '../../../../core/hooks/tasks.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { deriveId } from './causes.ts';
@@ -29,7 +29,7 @@ export function outcomeOf({ task, end }: EndedTask): TaskOutcome {
 }
 
 /** A handler may do without `onTask`, but not lose a failure that way. */
-export function callOnTask(handler: Handler, ended: EndedTask, handling: Handling): unknown {
+export function callOnTask(handler: TaskHandler, ended: EndedTask, handling: Handling): unknown {
   const { task, end } = ended;
   if (handler.onTask !== undefined || end.type !== 'failed') return handler.onTask?.(outcomeOf(ended), handling);
   throw new NonRetryableError(`task ${task.name} has failed, and the handler has no onTask: ${end.error.message}`);
@@ -37,7 +37,7 @@ export function callOnTask(handler: Handler, ended: EndedTask, handling: Handlin
 
 interface Starter {
   readonly pipeline?: string;
-  readonly handler: Handler;
+  readonly handler: TaskHandler;
   readonly clock: Clock;
 }
 

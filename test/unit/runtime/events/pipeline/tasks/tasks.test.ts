@@ -1,6 +1,6 @@
 import { NonRetryableError, UnavailableError } from '../../../../../../core/events/results/failure.ts';
 import { defineHandler } from '../../../../../../core/hooks/define.ts';
-import type { Clock, Handler } from '../../../../../../core/hooks/steps.ts';
+import type { Clock, TaskHandler } from '../../../../../../core/hooks/steps.ts';
 import type { TaskContext, TaskOutcome, TaskSettings } from '../../../../../../core/hooks/tasks.ts';
 import { type PathOptions, PathRig } from '../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -13,7 +13,7 @@ type Run = (context: TaskContext & { readonly clock: Clock; readonly name: strin
 /** An event's data is the `tasks` of its result. The key's state lists its events and outcomes. */
 async function withTasks(
   run: Run,
-  { own, ...options }: Partial<PathOptions<string[]>> & { own?: Handler<string[]> } = {},
+  { own, ...options }: Partial<PathOptions<string[]>> & { own?: TaskHandler<string[]> } = {},
 ) {
   const starts: string[] = [];
   const outcomes: TaskOutcome[] = [];
@@ -207,7 +207,7 @@ t('limits count tasks, and not the calls between them', async () => {
 t('begun work goes first, also through a timer, and continues its trace', async () => {
   const traceparent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`;
   const traces: unknown[] = [];
-  const own: Handler<string[]> = {
+  const own: TaskHandler<string[]> = {
     onTask: ({ name }, { event }) =>
       name === 'first' ? { timers: { nap: { afterMs: 10 } } } : void traces.push(event.traceparent),
     onTimer: () => ({ tasks: { second: {} } }),
@@ -221,7 +221,7 @@ t('begun work goes first, also through a timer, and continues its trace', async 
 
 t('a failed onTask is a dead letter, whose redrive has the whole result and runs no task', async () => {
   let isBroken = true;
-  const own: Handler<string[]> = {
+  const own: TaskHandler<string[]> = {
     onTask({ result }) {
       if (isBroken) throw new NonRetryableError('a bug');
       return { state: [String(String(result).length)] };
@@ -348,7 +348,7 @@ t('a task that ends the process does not fail the task of another pipeline', asy
 });
 
 t('onFailure gets the outcome, an export has it, and a discard removes it', async () => {
-  const own: Handler<string[]> = {
+  const own: TaskHandler<string[]> = {
     onTask({ key, result }) {
       if (key === 'a') throw new NonRetryableError('a bug');
       return { state: [`imported ${result}`] };
@@ -377,7 +377,7 @@ t('after a reload, onTask still waits for an aborted call on the main thread', a
 });
 
 t('an onTask that ends the process is a dead letter', async () => {
-  const own: Handler<string[]> = { onTask: () => rig.die() };
+  const own: TaskHandler<string[]> = { onTask: () => rig.die() };
   const { rig, clock, send } = await withTasks(() => 1, { own });
   await send('a', { job: {} });
   for (let ends = 0; rig.isDead && ends < 20; ends += 1) {
