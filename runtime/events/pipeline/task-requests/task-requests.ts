@@ -33,6 +33,7 @@ import type { Intake } from '../intake/intake.ts';
 import { taskCountsOf } from '../tasks/task-status.ts';
 import type { Tasks } from '../tasks/tasks.ts';
 import type { Topics } from '../topics/topics.ts';
+import { OldRequests } from './old-requests.ts';
 import type { RequestPeer, RequestPeers } from './request-peers.ts';
 import type { StoredReplies } from './stored-replies.ts';
 
@@ -60,9 +61,11 @@ export class TaskRequests {
   #onLooked: (() => void)[] = [];
   #isCatchingUp = false;
   #watches: HandlerWatches | null = null;
+  readonly #old: OldRequests;
 
   constructor(options: TaskRequestsOptions) {
     this.#options = options;
+    this.#old = new OldRequests(options);
     const stop = options.intake.store.listen({ onRecord: (record) => this.#onRecord(record) });
     const close = (): void => {
       stop();
@@ -71,10 +74,10 @@ export class TaskRequests {
     options.signal.addEventListener('abort', close, { once: true });
   }
 
-  /** Why requests cannot get their replies; null if they can. */
+  /** Why requests may never get their replies, or null. */
   get problem(): string | null {
     const missing = this.#awaited.find((name) => this.#repliersNamed(name).length === 0);
-    if (missing === undefined) return null;
+    if (missing === undefined) return this.#old.problem;
     return `requests wait for the removed pipeline ${missing}: add it again, or run "threadkeeper events forget"`;
   }
 
@@ -155,6 +158,7 @@ export class TaskRequests {
   follow(awaited = this.#awaited): void {
     const { peers, seams, signal } = this.#options;
     for (const name of awaited) for (const { replies } of this.#repliersNamed(name)) replies.follow();
+    if (awaited.length > 0) this.#old.watch();
     if (awaited.length === 0 || this.#watches !== null || peers.watch === null || signal.aborted) return;
     this.#watches = new HandlerWatches(peers.watch, seams);
     this.#watches.watch(FORGOTTEN_PATH).subscribe((znode) => {

@@ -162,6 +162,21 @@ t('status and the log name a removed pipeline that owes a reply', async () => {
   assert.match(rig.lines.join(), 'removed pipeline child');
 });
 
+t('status and the log name a request that has waited for a day, unless it has a timeout', async () => {
+  const { rig, ask, answer } = await pair();
+  await ask(asking('later', {}, { timeoutMs: 9 * DAY }));
+  await rig.restart(DAY);
+  await rig.clock.advance(DAY / 12);
+  assert.is(rig.status.tasks?.reason, null);
+  await ask(asking('later'));
+  await rig.restart(DAY);
+  await rig.clock.advance(DAY / 12);
+  for (const text of [rig.status.tasks?.reason ?? '', rig.lines.join()])
+    assert.match(text, /task "job" of key "a" has waited for pipeline child since .*retention/);
+  await answer('at last');
+  assert.is(rig.status.tasks?.reason, null);
+});
+
 t('a request that cannot work fails its event at once, and sends nothing', async () => {
   const { rig, ask } = await pair({ propagator: 'memory' });
   const { request } = asking('echo');
