@@ -5,7 +5,8 @@
 
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
 interface PageFile {
@@ -123,6 +124,10 @@ function fileNameOf(name: string): string {
   return `${name.replace('@', '').replace('/', '-')}.js`;
 }
 
+/** Not with `import.meta.resolve`, which is missing where tsx has turned the package into CommonJS. */
 function readLibrary(path: string): Buffer {
-  return readFileSync(fileURLToPath(import.meta.resolve(path)));
+  const { resolve } = createRequire(import.meta.url);
+  // `require` would find its CommonJS build.
+  if (path === '@dagrejs/dagre') return readFileSync(join(resolve(`${path}/package.json`), '../dist/dagre.esm.js'));
+  return readFileSync(resolve(path));
 }
