@@ -25,6 +25,14 @@ export function machineCpuSeconds(): number {
   return ((user ?? 0) + (nice ?? 0) + (system ?? 0) + (irq ?? 0) + (softirq ?? 0)) / TICKS_PER_SECOND;
 }
 
+/** All that these processes have written so far, to files and sockets. */
+export function writtenBytes(pids: readonly number[]): number {
+  return pids.reduce(
+    (sum, pid) => sum + Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1]),
+    0,
+  );
+}
+
 /** Proportional set size: pages that several processes share are counted once among them. */
 export function memoryMib(pids: readonly number[]): number {
   let kib = 0;

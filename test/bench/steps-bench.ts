@@ -1,12 +1,13 @@
 /** Whether a step costs the same in a long run as in a short one. Bytes are all that the process writes, as Linux counts them. */
 
 import { randomUUID } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Runtime, start } from 'threadkeeper';
 import { conditions, showConditions } from './conditions.ts';
 import type { BenchOptions } from './options.ts';
+import { writtenBytes } from './process-cost.ts';
 import { recordSection } from './record.ts';
 import { markdownTable, showNumber } from './spread.ts';
 
@@ -55,6 +56,5 @@ async function measure(
 
 function counters(): number[] {
   const { user, system } = process.cpuUsage();
-  const written = Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
-  return [performance.now(), (user + system) / 1000, written / 1000];
+  return [performance.now(), (user + system) / 1000, writtenBytes([process.pid]) / 1000];
 }

@@ -1,7 +1,9 @@
 /** Our workflow in the `keys` benchmark. */
 
-import { defineWorkflow } from 'threadkeeper/workflow';
 import { add, type Command, progress } from './work.ts';
+
+// A baseline must run its own plugin.
+const { defineWorkflow }: typeof import('threadkeeper/workflow') = await import(process.env.BENCH_WORKFLOW_URL ?? '');
 
 const MONTH_MS = 30 * 86_400_000;
 
@@ -14,7 +16,7 @@ export default defineWorkflow({
     for (const next of command.forward ?? [])
       emit('next', 'commands', { type: 'command', partitionkey: next.key, data: next });
     let sum = 0;
-    for (let n = 0; n < (command.steps ?? 0); n += 1) sum += await step(`step ${n}`, () => add(null, command).sum);
+    for (let n = 0; n < (command.steps ?? 0); n += 1) sum += (await step(`step ${n}`, () => add(null, command))).sum;
     if (command.waits) await waitFor('approved', { timeoutMs: MONTH_MS });
     return sum;
   },

@@ -10,6 +10,7 @@ import { type Load, runCallers } from './callers.ts';
 const [checkout = '', dataDir = '', port = '', handler = ''] = process.argv.slice(2);
 const entry = pathToFileURL(join(checkout, 'dist/runtime/app/index.js')).href;
 const { start }: typeof import('../../../runtime/app/index.ts') = await import(entry);
+process.env.BENCH_WORKFLOW_URL = pathToFileURL(join(checkout, 'dist/plugins/workflow/index.js')).href;
 
 const pipeline = {
   name: 'counters',

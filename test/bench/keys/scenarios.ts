@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { BenchOptions } from '../options.ts';
-import { cpuSeconds, memoryMib } from '../process-cost.ts';
+import { cpuSeconds, memoryMib, writtenBytes } from '../process-cost.ts';
 import { runCallers } from './callers.ts';
 import type { KeysServer, KeysSide } from './sides.ts';
 import type { Command, Progress } from './work.ts';
@@ -21,6 +21,8 @@ export interface Scenario {
 
 const FORWARDED_AT_ONCE = 500;
 const BACKLOG_MAX = 4000;
+/** The store of keys is saved five seconds after a change. */
+const SETTLE_MS = 6000;
 const LENGTHS = [10, 100, 1000];
 const FIRST: Command = { key: 'first', add: 1 };
 
@@ -62,6 +64,8 @@ export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
       rows: {
         three: 'workflow of three steps, 64 callers, per second',
         threeCpu: 'workflow of three steps, 64 callers, CPU ms per run',
+        large: 'one workflow of 200 steps with results of 1 KB, ms',
+        largeBytes: 'one workflow of 200 steps with results of 1 KB, MB written',
         ...Object.fromEntries(LENGTHS.map((steps) => [`steps${steps}`, `one workflow of ${count(steps)} steps, ms`])),
       },
       run: (side, options, wanted) => withWorkflows(side, options, (start) => workflows(start, options, wanted)),
@@ -171,8 +175,7 @@ async function withWorkflows(
   { directory }: BenchOptions,
   measure: (start: () => Promise<KeysServer>) => Promise<readonly Figures[]>,
 ): Promise<readonly Figures[]> {
-  // It may be older than workflows.
-  if (side.name === 'baseline') return [];
+  if (side.lacksWorkflows) return [];
   const dataDir = mkdtempSync(join(directory, 'tk-bench-keys-'));
   let runs = 0;
   const start = async (): Promise<KeysServer> => {
@@ -192,15 +195,25 @@ async function workflows(
   wanted: ReadonlySet<string>,
 ): Promise<readonly Figures[]> {
   const server = await start();
-  const run = async (steps: number): Promise<number> => Number(await server.call({ key: '', add: 1, steps })) / steps;
+  const run = async (steps: number, more?: Partial<Command>): Promise<number> =>
+    Number(await server.call({ key: '', add: 1, steps, ...more })) / steps;
   const load = { prefix: '', callers: 64, keys: Number.POSITIVE_INFINITY, warmup, seconds };
   const { perSecond, cpuMs } = await runCallers(load, server.pids, () => run(3));
   const figures: Record<string, number> = { three: perSecond, threeCpu: cpuMs };
-  for (const steps of LENGTHS.filter((length) => wanted.has(`steps${length}`))) {
+  const time = async (steps: number, more?: Partial<Command>): Promise<number> => {
     const beganMs = performance.now();
-    if ((await run(steps)) !== 1) throw new Error(`a workflow of ${steps} steps has the wrong result`);
-    figures[`steps${steps}`] = performance.now() - beganMs;
+    if ((await run(steps, more)) !== 1) throw new Error(`a workflow of ${steps} steps has the wrong result`);
+    return performance.now() - beganMs;
+  };
+  if (wanted.has('large') || wanted.has('largeBytes')) {
+    // Otherwise the last writes for the runs above would count.
+    await delay(SETTLE_MS);
+    const before = writtenBytes(server.pids);
+    figures.large = await time(200, { padding: 1000 });
+    await delay(SETTLE_MS);
+    figures.largeBytes = (writtenBytes(server.pids) - before) / 1e6;
   }
+  for (const steps of LENGTHS) if (wanted.has(`steps${steps}`)) figures[`steps${steps}`] = await time(steps);
   await server.stop();
   return [figures];
 }

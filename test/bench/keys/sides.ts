@@ -2,7 +2,9 @@
 
 import { type ChildProcess, fork, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { Agent, request } from 'node:http';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findFreePorts } from '../../support/free-ports.ts';
 import type { Load, LoadSample } from './callers.ts';
@@ -20,6 +22,8 @@ export interface KeysSide {
   readonly name: string;
   /** Where its many keys stay between runs, if storing them takes minutes. */
   readonly keptIn?: string;
+  /** An old checkout has none. */
+  readonly lacksWorkflows?: boolean;
   /** Resolves once the server has replied to `first`, with that reply. */
   start(dataDir: string, first: Command, handler?: 'counter' | 'flow'): Promise<readonly [KeysServer, unknown]>;
 }
@@ -36,6 +40,7 @@ process.once('SIGTERM', () => process.exit(1));
 export function checkoutSide(name: string, checkout: string): KeysSide {
   return {
     name,
+    lacksWorkflows: !existsSync(join(checkout, 'dist/plugins/workflow')),
     async start(dataDir, first, handler = 'counter') {
       const [port = 0] = await findFreePorts(1);
       const stdio: StdioOptions = ['ignore', 'ignore', 2, 'ipc'];

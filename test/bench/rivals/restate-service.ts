@@ -42,7 +42,8 @@ async function run(context: Context, command: Command): Promise<unknown> {
 
 async function flow(context: Context, command: Command): Promise<number> {
   let sum = 0;
-  for (let n = 0; n < (command.steps ?? 0); n += 1) sum += await context.run(`step ${n}`, () => add(null, command).sum);
+  for (let n = 0; n < (command.steps ?? 0); n += 1)
+    sum += (await context.run(`step ${n}`, () => add(null, command))).sum;
   return sum;
 }
 
