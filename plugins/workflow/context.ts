@@ -79,7 +79,7 @@ export interface WaitOptions<Data = unknown> {
   readonly schema?: StandardSchema<unknown, Data> | undefined;
 }
 
-/** The second argument of `run`. */
+/** The basic part of `RunContext`. A function that needs no more is easy to test with a fake. */
 export interface WorkflowContext<Options = undefined> {
   /** The key of the run. */
   readonly key: string;
@@ -88,13 +88,11 @@ export interface WorkflowContext<Options = undefined> {
   /** Calls `action` until it succeeds, and stores its result as JSON. After the last attempt, it throws a `StepError`. */
   step<Result>(
     name: string,
-    action: (call: StepContext) => Result | PromiseLike<Result>,
+    action: (call: StepCall) => Result | PromiseLike<Result>,
     options?: StepOptions<NoInfer<Result>>,
   ): Promise<Stored<Result>>;
   /** Resolves after `ms`, also across restarts. */
   sleep(name: string, ms: number): Promise<void>;
-  /** Resolves at a time: a `Date`, milliseconds since 1970, or an RFC 3339 string. */
-  sleepUntil(name: string, time: Date | number | string): Promise<void>;
   /** Resolves with the key's next event of this type, even if that came before the call. */
   waitFor<Data = unknown>(
     type: string,
@@ -107,6 +105,18 @@ export interface WorkflowContext<Options = undefined> {
   ): Promise<(CloudEvent & { readonly data: Data }) | undefined>;
   /** Publishes an event exactly once, with its data as it is now. An undo can call it too. */
   emit<Topic extends TopicRef>(name: string, topic: Topic, event: EventInitOf<NoInfer<Topic>>): void;
+}
+
+/** The second argument of `run`. */
+export interface RunContext<Options = undefined> extends WorkflowContext<Options> {
+  /** Calls `action` until it succeeds, and stores its result as JSON. After the last attempt, it throws a `StepError`. */
+  step<Result>(
+    name: string,
+    action: (call: StepContext) => Result | PromiseLike<Result>,
+    options?: StepOptions<NoInfer<Result>>,
+  ): Promise<Stored<Result>>;
+  /** Resolves at a time: a `Date`, milliseconds since 1970, or an RFC 3339 string. */
+  sleepUntil(name: string, time: Date | number | string): Promise<void>;
   /** Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`. */
   call<Topic extends TopicRef>(
     name: string,
@@ -129,16 +139,19 @@ export interface WorkflowContext<Options = undefined> {
   readonly log: PluginLog;
 }
 
-/** A step has failed its last attempt, or a call has failed. It has the message, `code` and causes of the original error. */
-export class StepError extends Error {
+/**
+ * A step has failed its last attempt, or a call has failed. It has the message, `code` and causes of the original error. Write
+ * `StepError<number>` for a library with numeric codes. After `instanceof`, you can compare `code` with either type.
+ */
+export class StepError<Code extends string | number = string> extends Error {
   /** The name of the step. */
   readonly step: string;
   /** The `code` of the original error, `timeout`, or the reason of a failed call. */
-  readonly code: string | number | undefined;
+  readonly code: Code | undefined;
 
   constructor(
     message: string,
-    { step, code, cause }: { readonly step: string; readonly code?: string | number | undefined } & ErrorOptions,
+    { step, code, cause }: { readonly step: string; readonly code?: Code | undefined } & ErrorOptions,
   ) {
     super(message, cause === undefined ? undefined : { cause });
     this.name = 'StepError';
@@ -147,7 +160,7 @@ export class StepError extends Error {
   }
 
   /** Lets `run` return the results of `Promise.allSettled`. */
-  toJSON(): Pick<StepError, 'name' | 'message' | 'step' | 'code'> {
+  toJSON(): Pick<StepError<Code>, 'name' | 'message' | 'step' | 'code'> {
     return { name: this.name, message: this.message, step: this.step, code: this.code };
   }
 }

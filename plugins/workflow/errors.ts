@@ -20,7 +20,7 @@ export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | '
   return { error: messageOf(error), code, cause };
 }
 
-export function stepErrorOf(record: StepRecord): StepError {
+export function stepErrorOf(record: StepRecord): StepError<string | number> {
   const { name: step, error, code, cause } = record;
   return new StepError(`${labelOf(record)} failed: ${error}`, { step, code, cause: cause && errorOf(cause) });
 }

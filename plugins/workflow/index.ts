@@ -8,7 +8,7 @@ import {
   type StandardSchema,
   type TopicRef,
 } from '../../core/hooks/index.ts';
-import type { StepRetry, WorkflowContext } from './context.ts';
+import type { RunContext, StepRetry } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 import type { Workflow } from './replay.ts';
@@ -17,6 +17,7 @@ import { RUN_VIEW } from './view.ts';
 
 export {
   type CallOptions,
+  type RunContext,
   type StepCall,
   type StepContext,
   StepError,
@@ -50,7 +51,7 @@ export interface WorkflowDefinition<Topic extends TopicRef = string, Options = u
   /** Validates the handler's `options`. Without a schema, the workflow accepts no options. */
   readonly options?: StandardSchema<unknown, Options>;
   /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
-  run(event: EventOf<NoInfer<Topic>>, context: WorkflowContext<NoInfer<Options>>): Promise<ReplyInitOf<NoInfer<Topic>>>;
+  run(event: EventOf<NoInfer<Topic>>, context: RunContext<NoInfer<Options>>): Promise<ReplyInitOf<NoInfer<Topic>>>;
 }
 
 /**

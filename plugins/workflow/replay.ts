@@ -8,7 +8,7 @@
 import { nextTick } from 'node:process';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
 import { AwaitedPromise, PromiseUse } from './awaited.ts';
-import type { StepRetry, WorkflowContext } from './context.ts';
+import type { RunContext, StepRetry } from './context.ts';
 import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
 import { faultInName } from './options.ts';
 import type { Run, StoredStep } from './run.ts';
@@ -25,7 +25,7 @@ export interface Workflow {
   readonly retry: StepRetry;
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
-  run(event: CloudEvent, context: Omit<WorkflowContext, 'options'>): unknown;
+  run(event: CloudEvent, context: Omit<RunContext, 'options'>): unknown;
 }
 
 export interface RunServices {
@@ -52,7 +52,7 @@ export abstract class Request implements StepName {
     this.name = name;
     this.id = idOf(this);
     const plain = new Promise<never>((resolve, reject) => {
-      // The signatures of `WorkflowContext` say what the value is.
+      // The signatures of `RunContext` say what the value is.
       this.settle = (outcome) => ('error' in outcome ? reject(outcome.error) : resolve(outcome.value as never));
     });
     this.promise = new AwaitedPromise(plain, this.use);
@@ -92,7 +92,7 @@ export class Replay {
   readonly waiting = new Set<Request>();
   /** The request that `run` has last continued from. */
   last: Request | undefined;
-  /** See `WorkflowContext.now`. */
+  /** See `RunContext.now`. */
   nowMs: number;
   /** Whether an earlier replay has continued from the same point without throwing. */
   isRepeating = false;

@@ -18,7 +18,7 @@ const MAIN_NAMES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   'threadkeeper/workflow': {
     defineWorkflow: 'write a workflow',
-    WorkflowContext: 'run steps, wait, and call children',
+    RunContext: 'run steps, wait, and call children',
     StepOptions: "set a step's retries, timeout and undo",
     WorkflowRun: "read a run's status and result",
     retryRun: 'continue a failed run',

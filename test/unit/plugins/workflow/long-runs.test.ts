@@ -4,8 +4,10 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { NonRetryableError } from '../../../../core/hooks/index.ts';
 import {
   defineWorkflow,
+  type RunContext,
   retryRun,
   type StepContext,
+  StepError,
   type WorkflowContext,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
@@ -15,7 +17,7 @@ import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow, long runs');
 const HOUR = 3_600_000;
-type Run = (context: WorkflowContext) => Promise<unknown>;
+type Run = (context: RunContext) => Promise<unknown>;
 
 let topology: TestTopology;
 let calls: string[];
@@ -23,7 +25,7 @@ let calls: string[];
 let code: Run;
 t.after.each(() => topology.close());
 
-async function open(run: Run, config: object = {}): Promise<void> {
+async function open(run: Run, config: object = {}, settings: object = {}): Promise<void> {
   [calls, code] = [[], run];
   const handler = defineWorkflow({
     name: 'flow',
@@ -31,7 +33,7 @@ async function open(run: Run, config: object = {}): Promise<void> {
     cancelOn: 'cancel',
     run: (_, context) => code(context),
   });
-  const pipelines = [{ name: 'flow', topic: 'in', handler }];
+  const pipelines = [{ name: 'flow', topic: 'in', handler: { use: handler, ...settings } }];
   topology = await testTopology({ propagator: 'log', topics: { out: {} }, pipelines, ...config });
 }
 
@@ -41,7 +43,7 @@ const result = () =>
   topology.request('in', { type: 'start', partitionkey: 'k' }, { timeoutMs: 9 * HOUR }).catch(({ reason }) => reason);
 const problems = async () => Object.keys(await topology.countStates('flow', { by: 'problem' }));
 const slow = ({ signal }: StepContext) => topology.clock.wait(HOUR, signal);
-const undoable = ({ step }: WorkflowContext, name: string) =>
+const undoable = ({ step }: RunContext, name: string) =>
   step(name, () => calls.push(name), { undo: () => calls.push(`undo ${name}`) });
 
 t('a sleep beats a step of an hour, and the run ends after that step', async () => {
@@ -97,6 +99,55 @@ t(
     assert.is(topology.lines.filter((line) => line.includes('begun')).length, 1);
   },
 );
+
+t('sleepUntil takes a Date, a number or a string, and a time in the past is over at once', async () => {
+  await open(async ({ sleepUntil, now }) => {
+    const [startMs, hours] = [now(), [] as number[]];
+    for (const time of [new Date(startMs + HOUR), startMs + 2 * HOUR, new Date(startMs + 3 * HOUR).toISOString(), 0]) {
+      await sleepUntil('next', time);
+      hours.push(Math.round((now() - startMs) / HOUR));
+    }
+    return hours;
+  });
+  assert.equal(await result(), [1, 2, 3, 3]);
+});
+
+t('each step has its own stream, a retry resets it, and a replay writes nothing', async () => {
+  const action = async ({ write, attempt }: StepContext) => {
+    await write(attempt);
+    if (attempt === 1) throw new Error('no');
+  };
+  await open(async ({ step }) => [await step('a', action), await step('b', ({ write }) => write('hi'))]);
+  topology
+    .stream('flow', 'k')
+    .subscribe(({ task, type, data }) => calls.push(`${task} ${type === 'data' ? data : type}`));
+  await result();
+  await topology.advance(1000);
+  assert.equal(calls, ['a 1', 'a reset', 'a 2', 'a end', 'b hi', 'b end']);
+});
+
+t('limits count the steps of one run, and the wait for them is not part of a timeout', async () => {
+  const run: Run = ({ map, step, now }) =>
+    map('abcde', (name) => step(name, slow, { timeoutMs: 1.5 * HOUR }).then(now));
+  await open(run, {}, { limits: { concurrent: 2 } });
+  const startMs = topology.clock.now();
+  const ends: number[] = unchecked(await result());
+  assert.equal(
+    ends.map((atMs) => Math.round((atMs - startMs) / HOUR)),
+    [1, 1, 2, 2, 3],
+  );
+});
+
+t('a fake of the basic context compiles, and so do both types of code', async () => {
+  await open(async ({ key, options, sleep, waitFor, emit }) => {
+    const call = { id: 'id', attempt: 1, signal: AbortSignal.abort() };
+    const fake: WorkflowContext = { key, options, sleep, waitFor, emit, step: async (_, act) => unchecked(act(call)) };
+    const error: unknown = await fake.step('a', ({ id }) => new StepError('no', { step: 'a', code: id }));
+    const textOf = (failed: StepError): string | undefined => failed.code;
+    return error instanceof StepError && [error.code?.length, error.code === 11_000, textOf(error)];
+  });
+  assert.equal(await result(), [2, false, 'id']);
+});
 
 t('a race in a loop gets the events that came during its step, in order', async () => {
   await open(async ({ waitFor, step }) => {
