@@ -158,7 +158,8 @@ export class TaskIndex {
 
   remove(task: StoredTask): void {
     this.#count(task, -1);
-    if (task.request && isOpen(task)) this.#store.set(`Q${task.id}`, null);
+    // After a seek, the request that replaces it has the same id.
+    if (task.request && this.refOfRequest(task.id) === task.ref) this.#store.set(`Q${task.id}`, null);
     this.#setTimed(task, null);
     if (task.status === 'ready') this.#setReady(task, null);
   }
