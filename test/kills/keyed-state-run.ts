@@ -12,15 +12,29 @@ import { defineHandler } from '../../core/hooks/index.ts';
 import { type Runtime, start, type TimelineEntry } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { testPlugin } from '../support/pipelines.ts';
 import { type JournalEntry, planOf, type Workload } from '../support/plugins/keyed-work.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { KeyedStateModel } from './keyed-state-model.ts';
-import { configOf, type Mishap, overKafka, overLog, PARTITIONS_MAX, type Site } from './keyed-state-sites.ts';
 import { planKills } from './kill-plan.ts';
+import {
+  LOOK_EVERY_MS,
+  type Mishap,
+  overKafka,
+  overLog,
+  type Place,
+  type Site,
+  STUCK_MS,
+  untilProgress,
+} from './sites.ts';
 
-const LOOK_EVERY_MS = 100;
-/** A run in which nothing is committed for so long is stuck. */
-const STUCK_MS = 90_000;
+const PIPELINE = 'work';
+
+interface Load {
+  readonly workload: Workload;
+  /** Where it takes requests over HTTP. */
+  readonly requestPort: number;
+}
 
 export interface KeyedStateOptions extends Workload {
   readonly over: 'log' | 'kafka';
@@ -52,7 +66,10 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
   const asking = new AbortController();
   let site: Site | null = null;
   try {
-    site = await (over === 'log' ? overLog : overKafka)(directory.path, { workload, requestPort });
+    site = await (over === 'log' ? overLog : overKafka)(directory.path, {
+      configAt: (place) => configOf(place, { workload, requestPort }),
+      names: ['one', 'two', 'three'],
+    });
     allow(0);
     await site.start();
     const startMs = performance.now();
@@ -75,7 +92,7 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
       onKill?.(kill.kind, jobs);
     }
     allow(events);
-    await untilProgress(site, ({ jobs, timers }) => jobs >= events && timers <= 0);
+    await untilProgress(site, ({ jobs, pending }) => jobs >= events && pending <= 0);
     const seconds = Math.round((performance.now() - startMs) / 1000);
     await site.killProcesses();
     asking.abort();
@@ -87,6 +104,34 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
     await site?.close();
     directory.remove();
   }
+}
+
+/** @param load  null: no generators */
+function configOf({ ensemble, propagator }: Place, load: Load | null) {
+  // An event whose thread is killed has had an attempt, and is not to blame.
+  const retry = { attempts: 50, delayMs: 5, maxDelayMs: 50 };
+  const generator = load === null ? {} : { generator: { use: 'keyed-jobs', options: load.workload } };
+  // Of several processes one gets the port, and another one takes it after a kill.
+  const options = {
+    port: load?.requestPort,
+    key: 'data.key',
+    reply: true,
+    replyFrom: PIPELINE,
+    replyTimeoutMs: 10_000,
+  };
+  const asking =
+    load === null ? [] : [{ name: 'asking', topic: 'jobs', propagator, generator: { use: 'http', options } }];
+  const handler = { use: 'keyed-work', threads: 2, timeoutMs: 1000, retry };
+  return {
+    ensemble,
+    plugins: [testPlugin('keyed-work')],
+    timeline: { keepMs: 86_400_000 },
+    pipelines: [
+      { name: PIPELINE, topic: 'jobs', propagator, ...generator, handler },
+      { name: 'journal', topic: 'journal', propagator },
+      ...asking,
+    ],
+  };
 }
 
 /** Sends each request once, to a key that has jobs. Adds the replies that arrive to `replies`, by request. */
@@ -115,32 +160,6 @@ async function keepAsking(
     await delay(LOOK_EVERY_MS);
   }
   await Promise.all(open);
-}
-
-/** Jobs that are committed, and timers that are set. */
-interface Progress {
-  jobs: number;
-  timers: number;
-}
-
-async function untilProgress(site: Site, isReached: (progress: Progress) => boolean): Promise<Progress> {
-  const paths = Array.from({ length: PARTITIONS_MAX }, (_, partition) => `${site.root}/progress/${partition}`);
-  let [last, movedMs] = ['', performance.now()];
-  for (;;) {
-    const progress = { jobs: 0, timers: 0 };
-    // A read fails while its replica is killed.
-    const results = await site.client.multiRead(paths.map((path) => ({ type: 'getData', path }))).catch(() => null);
-    for (const result of results ?? []) {
-      const { jobs = 0, timers = 0 } = result.type === 'getData' ? JSON.parse(String(result.data)) : {};
-      progress.jobs += jobs;
-      progress.timers += timers;
-    }
-    if (results !== null && isReached(progress)) return progress;
-    if (results !== null && JSON.stringify(progress) !== last)
-      [last, movedMs] = [JSON.stringify(progress), performance.now()];
-    if (performance.now() - movedMs > STUCK_MS) throw new Error(`it is stuck at ${last}\n${site.output}`);
-    await delay(LOOK_EVERY_MS);
-  }
 }
 
 async function wholeTimeline(runtime: Runtime, key: string, pipeline: string | undefined): Promise<TimelineEntry[]> {

@@ -17,6 +17,7 @@ import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
 import { pressureSoak } from './pressure-soak.ts';
 import { scaleSoak } from './scale-soak.ts';
 import { sharedPartitionsSoak } from './shared-partitions-soak.ts';
+import { tasksSoak } from './tasks-soak.ts';
 import { workflowsSoak } from './workflows-soak.ts';
 
 /** Each resolves to what went wrong, or null. */
@@ -37,6 +38,8 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   'keyed-state': (options) => keyedStateSoak('log', options),
   'keyed-state-kafka': (options) => keyedStateSoak('kafka', options),
   'shared-partitions': sharedPartitionsSoak,
+  tasks: (options) => tasksSoak('log', options),
+  'tasks-kafka': (options) => tasksSoak('kafka', options),
   workflows: (options) => workflowsSoak('log', options),
   'workflows-kafka': (options) => workflowsSoak('kafka', options),
   cluster: clusterSoak,

@@ -91,6 +91,12 @@ export const HELP = `npm run soak -- <name> [options]
                  the same over Apache Kafka, with three processes that are killed or stopped, so that partitions move
     --events N         how many (1000000)
 
+  tasks, tasks-kafka
+                 tasks, requests between keys, entries and labels through aborts, kills, deleted stores and restored backups, over the
+                 event log or Apache Kafka with two processes: each task must start after its commit, run once at a time, and have one
+                 outcome, and entries and labels must be those of a model
+    --events N         how many (1000000)
+
   workflows, workflows-kafka
                  workflows through kills, deploys that change their steps, and cancels, over the event log or Apache Kafka: each run
                  must be done, wholly undone, or a dead letter for a removed undo, and no committed step may run again

@@ -157,7 +157,7 @@ function step(entry: JournalEntry, timers: KeyState['timers'], at: { key: string
   const sum = (value: number) => ({ by: 'sum', value }) as const;
   const progress = {
     jobs: sum(timer === null && n > 0 ? 1 : 0),
-    timers: sum(Object.keys(timers).length - Object.keys(found.timers).length),
+    pending: sum(Object.keys(timers).length - Object.keys(found.timers).length),
   };
   return {
     state: { steps: found.steps + 1, digest: digestAfter(found.digest, n, timer), timers },
@@ -166,7 +166,7 @@ function step(entry: JournalEntry, timers: KeyState['timers'], at: { key: string
   };
 }
 
-function dieIfAsked(directory: string): void {
+export function dieIfAsked(directory: string): void {
   try {
     renameSync(join(directory, 'die'), join(directory, 'died'));
   } catch {

@@ -1,5 +1,5 @@
 /**
- * Where the keyed-state soak runs, and what a kill means there: one process over the event log, or three processes that share the
+ * Where the soaks of keyed state and tasks run, and what a kill means there: one process over the event log, or several that share the
  * partitions of Apache Kafka.
  */
 
@@ -14,16 +14,16 @@ import { startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { KilledService } from '../support/killed-service.ts';
-import { testPlugin } from '../support/pipelines.ts';
-import type { Workload } from '../support/plugins/keyed-work.ts';
 import { runThreadkeeper, startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { carryOut } from './carry-out.ts';
 import type { KillKind, PlannedKill } from './kill-plan.ts';
 import { copyStores, deleteStores, findStores, flipBitsInStores } from './store-mishaps.ts';
 
 const PARTITIONS = 6;
-export const PARTITIONS_MAX = 64;
-export const PIPELINE = 'work';
+const PARTITIONS_MAX = 64;
+export const LOOK_EVERY_MS = 100;
+/** A run in which nothing is committed for so long is stuck. */
+export const STUCK_MS = 90_000;
 /** Requests keep coming, so this much time adds commits. */
 const SOME_COMMITS_MS = 700;
 
@@ -32,10 +32,12 @@ export type Mishap = KillKind | 'grow' | 'deleteStore' | 'flipBits' | 'restore';
 
 type Propagator = { readonly use: string; readonly options: Readonly<Record<string, unknown>> };
 
-interface Load {
-  readonly workload: Workload;
-  /** Where it takes requests over HTTP. */
-  readonly requestPort: number;
+export type Place = Pick<Site, 'ensemble' | 'propagator'>;
+
+interface Program {
+  configAt(place: Place): Configuration;
+  /** The names of the processes over Kafka. */
+  readonly names: readonly string[];
 }
 
 export interface Site {
@@ -54,32 +56,30 @@ export interface Site {
   close(): Promise<void>;
 }
 
-/** @param load  null: no generators */
-export function configOf({ ensemble, propagator }: Pick<Site, 'ensemble' | 'propagator'>, load: Load | null) {
-  // An event whose thread is killed has had an attempt, and is not to blame.
-  const retry = { attempts: 50, delayMs: 5, maxDelayMs: 50 };
-  const generator = load === null ? {} : { generator: { use: 'keyed-jobs', options: load.workload } };
-  // Of several processes one gets the port, and another one takes it after a kill.
-  const options = {
-    port: load?.requestPort,
-    key: 'data.key',
-    reply: true,
-    replyFrom: PIPELINE,
-    replyTimeoutMs: 10_000,
-  };
-  const asking =
-    load === null ? [] : [{ name: 'asking', topic: 'jobs', propagator, generator: { use: 'http', options } }];
-  const handler = { use: 'keyed-work', threads: 2, timeoutMs: 1000, retry };
-  return {
-    ensemble,
-    plugins: [testPlugin('keyed-work')],
-    timeline: { keepMs: 86_400_000 },
-    pipelines: [
-      { name: PIPELINE, topic: 'jobs', propagator, ...generator, handler },
-      { name: 'journal', topic: 'journal', propagator },
-      ...asking,
-    ],
-  };
+/** Jobs that are committed, and timers or tasks that have not ended. */
+interface Progress {
+  jobs: number;
+  pending: number;
+}
+
+export async function untilProgress(site: Site, isReached: (progress: Progress) => boolean): Promise<Progress> {
+  const paths = Array.from({ length: PARTITIONS_MAX }, (_, partition) => `${site.root}/progress/${partition}`);
+  let [last, movedMs] = ['', performance.now()];
+  for (;;) {
+    const progress = { jobs: 0, pending: 0 };
+    // A read fails while its replica is killed.
+    const results = await site.client.multiRead(paths.map((path) => ({ type: 'getData', path }))).catch(() => null);
+    for (const result of results ?? []) {
+      const { jobs = 0, pending = 0 } = result.type === 'getData' ? JSON.parse(String(result.data)) : {};
+      progress.jobs += jobs;
+      progress.pending += pending;
+    }
+    if (results !== null && isReached(progress)) return progress;
+    if (results !== null && JSON.stringify(progress) !== last)
+      [last, movedMs] = [JSON.stringify(progress), performance.now()];
+    if (performance.now() - movedMs > STUCK_MS) throw new Error(`it is stuck at ${last}\n${site.output}`);
+    await delay(LOOK_EVERY_MS);
+  }
 }
 
 /** Adds a partition to the jobs' topic, as an operator would. */
@@ -120,14 +120,14 @@ async function restoreBesideNewerStore(
   await service.start();
 }
 
-export async function overLog(directory: string, load: Load): Promise<Site> {
+export async function overLog(directory: string, { configAt }: Program): Promise<Site> {
   const dataDir = join(directory, 'data');
   const kafkaPort = await findFreePortRun(3);
   const ensemble = { clientPort: 0, replicas: 3, dataDir, snapCount: 2000 };
   const propagator = { use: 'log', options: { partitions: PARTITIONS, segmentBytes: 1 << 20 } };
   const service = new KilledService({
     directory,
-    config: configOf({ ensemble: { ...ensemble, kafkaPort }, propagator }, load),
+    config: configAt({ ensemble: { ...ensemble, kafkaPort }, propagator }),
   });
   const kill = async ({ kind, ...rest }: PlannedKill<Mishap>): Promise<void> => {
     // A topic refuses to grow while its pipelines are far behind.
@@ -158,7 +158,7 @@ export async function overLog(directory: string, load: Load): Promise<Site> {
 }
 
 /** `process` is SIGKILL and `start` is SIGTERM, each for one of the processes: its partitions move away, and some come back. */
-export async function overKafka(directory: string, load: Load): Promise<Site> {
+export async function overKafka(directory: string, { configAt, names }: Program): Promise<Site> {
   const [kafka, clientPort] = await Promise.all([startApacheKafka(), findFreePortRun(3)]);
   const dataDir = join(directory, 'ensemble');
   const startServers = () => startTestEnsemble({ replicas: 3, inMemory: false, dataDir, clientPort });
@@ -167,8 +167,7 @@ export async function overKafka(directory: string, load: Load): Promise<Site> {
   const ensemble = { connect: `${servers.connectString}/shared` };
   const propagator = { use: 'kafka', options: { brokers: kafka.address, partitions: PARTITIONS } };
   const file = join(directory, 'threadkeeper.json');
-  writeFileSync(file, JSON.stringify(configOf({ ensemble, propagator }, load)));
-  const names = ['one', 'two', 'three'];
+  writeFileSync(file, JSON.stringify(configAt({ ensemble, propagator })));
   const running = new Map<string, ThreadkeeperProcess>();
   const start = async (name: string): Promise<void> => {
     running.set(
