@@ -20,8 +20,10 @@ export class LabelIndex {
 
   update(key: string, before: Labels | undefined, after: Labels | undefined): void {
     if (before === after) return;
-    for (const [name, value] of Object.entries(before ?? {}))
+    for (const [name, value] of Object.entries(before ?? {})) {
       if (after?.[name] !== value) this.#set(key, name, value, -1);
+      if (!Object.hasOwn(after ?? {}, name)) this.#store.set(`A${json(name)}${key}`, null);
+    }
     for (const [name, value] of Object.entries(after ?? {}))
       if (before?.[name] !== value) this.#set(key, name, value, 1);
   }
@@ -64,7 +66,7 @@ export class LabelIndex {
   #set(key: string, name: string, value: string, sign: 1 | -1): void {
     const count = this.#countOf(name, value) + sign;
     this.#store.set(`L${json(name)}${json(value)}${key}`, sign > 0 ? '' : null);
-    this.#store.set(`A${json(name)}${key}`, sign > 0 ? value : null);
+    if (sign > 0) this.#store.set(`A${json(name)}${key}`, value);
     this.#store.set(`C${json(name)}${json(value)}`, count > 0 ? String(count) : null);
   }
 }

@@ -206,11 +206,12 @@ async function workflows(
     return performance.now() - beganMs;
   };
   if (wanted.has('large') || wanted.has('largeBytes')) {
+    const settleMs = wanted.has('largeBytes') ? SETTLE_MS : 0;
     // Otherwise the last writes for the runs above would count.
-    await delay(SETTLE_MS);
+    await delay(settleMs);
     const before = writtenBytes(server.pids);
     figures.large = await time(200, { padding: 1000 });
-    await delay(SETTLE_MS);
+    await delay(settleMs);
     figures.largeBytes = (writtenBytes(server.pids) - before) / 1e6;
   }
   for (const steps of LENGTHS) if (wanted.has(`steps${steps}`)) figures[`steps${steps}`] = await time(steps);

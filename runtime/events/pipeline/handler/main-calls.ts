@@ -8,6 +8,7 @@
 import { type Failure, failureOf, NonRetryableError } from '../../../../core/events/results/failure.ts';
 
 export interface MainRequest {
+  /** 0: it needs no response. */
   readonly id: number;
   readonly name: string;
   readonly input: unknown;
@@ -23,6 +24,8 @@ export interface MainResponse {
 /** Names a call and its types, for both sides: `const READ: MainCall<string, number> = { name: 'read' }`. */
 export interface MainCall<Input, Output> {
   readonly name: string;
+  /** The call resolves at once, which saves the message back. */
+  readonly isOneWay?: true;
   /** Never set. */
   readonly types?: (input: Input) => Output;
 }
@@ -42,11 +45,15 @@ export class MainCaller {
     this.#report = report;
   }
 
-  readonly call: CallMain = <Input, Output>({ name }: MainCall<Input, Output>, input: Input) =>
+  readonly call: CallMain = <Input, Output>({ name, isOneWay }: MainCall<Input, Output>, input: Input) =>
     new Promise<Output>((resolve, reject) => {
       if (this.#isClosed) return reject(errorOf(CLOSED));
-      const id = ++this.#lastId;
-      this.#waiting.set(id, ({ output, failure }) => (failure ? reject(errorOf(failure)) : resolve(output as Output)));
+      const id = isOneWay ? 0 : ++this.#lastId;
+      if (isOneWay) resolve(undefined as Output);
+      else
+        this.#waiting.set(id, ({ output, failure }) =>
+          failure ? reject(errorOf(failure)) : resolve(output as Output),
+        );
       this.#unsent ??= [];
       // Not from within the handler: inline, a report runs the sink.
       if (this.#unsent.push({ id, name, input }) === 1) queueMicrotask(this.#report);

@@ -3,6 +3,7 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import { type AttemptEnd, isSuspect } from '../../../../core/events/scheduling/task-retry.ts';
+import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import type { StartTask, TaskMessage } from './task-calls.ts';
 
 interface TaskThread {
@@ -42,12 +43,13 @@ export class SentTasks {
   }
 
   /** @param event  has the task's trace @returns false if the key's thread takes no work now */
-  start(message: StartTask, event: () => CloudEvent): boolean {
+  start(message: StartTask & { readonly task: StoredTask }, event: () => CloudEvent): boolean {
     const { threadOf, contextsOf } = this.options;
     const thread = threadOf(message.task.key);
     if (thread === null) return false;
     this.#calls.set(message.callId, { thread, isSuspect: isSuspect(message.task) });
-    thread.post({ ...message, contexts: contextsOf?.(event()) });
+    const { id, name, key, attempt, data, timeoutMs } = message.task;
+    thread.post({ ...message, task: { id, name, key, attempt, data, timeoutMs }, contexts: contextsOf?.(event()) });
     return true;
   }
 

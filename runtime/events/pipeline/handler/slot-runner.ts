@@ -106,6 +106,7 @@ export class SlotRunner implements HandlerRunner {
   #stopIdleTimer = (): void => {};
   /** Set while idle threads end. New work waits, because the handler may hold something that only one may have. */
   #ending: Promise<void> | null = null;
+  #turn: NodeJS.Immediate | null = null;
   #isClosed = false;
 
   constructor(options: SlotRunnerOptions) {
@@ -127,7 +128,8 @@ export class SlotRunner implements HandlerRunner {
     });
     this.main.serve(TASK_ENDED, ({ callId, end }) => {
       this.tasks?.end(callId, end);
-      this.#tell([]);
+      if (host.isInline) this.#tell([]);
+      else this.#tellAfterTurn();
     });
   }
 
@@ -355,7 +357,8 @@ export class SlotRunner implements HandlerRunner {
     }
     const { thread } = worker;
     if (entries.length > 0) this.#tell(worker.sent.read(entries, this.unit));
-    for (const request of requests ?? []) void this.main.respond(request).then((response) => thread?.post(response));
+    for (const request of requests ?? [])
+      void this.main.respond(request).then((response) => response.id !== 0 && thread?.post(response));
     this.#retire(worker);
   }
 
@@ -388,6 +391,14 @@ export class SlotRunner implements HandlerRunner {
   #tell(outcomes: readonly Outcome[]): void {
     this.#restartIdleTimer();
     if (!this.#isClosed) this.#onOutcomes(outcomes);
+  }
+
+  /** Each task reports its end by itself. This way, the outcomes of one turn go back to their thread in one message. */
+  #tellAfterTurn(): void {
+    this.#turn ??= setImmediate(() => {
+      this.#turn = null;
+      this.#tell([]);
+    });
   }
 
   #tellSoon(outcomes: readonly Outcome[]): void {

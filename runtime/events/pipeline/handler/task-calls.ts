@@ -21,7 +21,7 @@ import { TaskWrites } from './task-writes.ts';
 export interface StartTask {
   readonly type: 'start task';
   readonly callId: number;
-  readonly task: StoredTask;
+  readonly task: Pick<StoredTask, 'id' | 'name' | 'key' | 'attempt' | 'data' | 'timeoutMs'>;
   /** Its key's record, and its checkpoint. */
   readonly record: string | null;
   readonly resumed: string;
@@ -33,7 +33,10 @@ export interface StartTask {
 
 export type TaskMessage = StartTask | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
 
-export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = { name: 'task ended' };
+export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = {
+  name: 'task ended',
+  isOneWay: true,
+};
 
 interface TaskCallsOptions {
   readonly loaded: LoadedHandler;

@@ -175,7 +175,9 @@ class Model {
       this.#nowMs = atMs;
       if (later[0]?.atMs === atMs) {
         const event = { id: '1', source: '/', type: later.shift()?.type, data: atMs };
-        await this.#commit((handler) => handler.handle(unchecked(event), this.#call()));
+        await this.#commit((handler) =>
+          handler.handle(unchecked(event), unchecked({ ...this.#call<object>(), event })),
+        );
       } else if (task?.atMs === atMs) {
         this.#tasks.delete(name);
         const reply = atMs % 7 === 0 ? { error: new Error('no') } : { result: atMs };
@@ -193,7 +195,8 @@ class Model {
         );
       }
     }
-    const { status, error } = JSON.parse(this.#state);
+    const { status, error, inline = [] } = JSON.parse(this.#state);
+    for (const { name, value } of inline) this.#entries.set(name, JSON.stringify(value));
     return { status, result: error ?? this.#entries.get('result'), effects: this.effects, emitted: this.emitted };
   }
 
