@@ -149,6 +149,24 @@ t('a fake of the basic context compiles, and so do both types of code', async ()
   assert.equal(await result(), [2, false, 'id']);
 });
 
+t('a running run keeps 10,000 early events beyond keepMs, and refuses one more', async () => {
+  await open(async ({ sleep, waitFor }) => {
+    await sleep('eight days', 192 * HOUR);
+    const taken = [await waitFor('item', { match: { n: 9999 } }), await waitFor('item'), await waitFor('item')];
+    return taken.map(({ data }) => data);
+  });
+  await send('start');
+  await topology.publish(
+    'in',
+    Array.from({ length: 10_001 }, (_, n) => ({ type: 'item', partitionkey: 'k', data: { n } })),
+  );
+  const { early, earlyLeftOut = 0 } = await state();
+  assert.is(early.length + earlyLeftOut, 10_000);
+  assert.match(topology.lines.join(), 'keeps at most 10000 early events');
+  await topology.advance(193 * HOUR);
+  assert.equal(await result(), [{ n: 9999 }, { n: 0 }, { n: 1 }]);
+});
+
 t('a race in a loop gets the events that came during its step, in order', async () => {
   await open(async ({ waitFor, step }) => {
     const items = [];
