@@ -53,7 +53,9 @@ export class OldRequests {
   /** @returns whether any request is open */
   async #look(): Promise<boolean> {
     const { intake, seams } = this.#options;
-    let [untilMs, hasRequests] = [seams.clock.now() - DAY_MS, false];
+    // In wall time, because `sentMs` is stored.
+    const nowMs = seams.clock.now();
+    let [untilMs, hasRequests] = [nowMs - DAY_MS, false];
     for await (const task of this.#requests()) {
       const { sentMs = Infinity } = task.request ?? {};
       hasRequests = true;
