@@ -85,6 +85,7 @@ const MEASURED_BY_WALL_TIME =
   /(?<!performance\.)\b(?:now|wallMs)\(\) *[-+<>]|(?:[-+<]|(?<!=)>) *(?!performance)(?:[\w#]+\.)*(?:now|wallMs)\(\)/;
 /** Who reckons with wall time all the same, each with its reason. */
 const CALENDARS: Readonly<Record<string, string>> = {
+  'runtime/events/pipeline/task-requests/old-requests.ts': 'the time at which a request was sent is stored',
   'runtime/ensemble/replica/replica-time.ts': 'the time of test ensembles, which is made of that of the machine',
   'runtime/app/backup/continuous/claim.ts': 'times that an earlier process has stored',
   'runtime/app/backup/continuous/credentials.ts': 'the expiry of a token that another machine has issued',

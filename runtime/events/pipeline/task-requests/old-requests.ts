@@ -54,8 +54,7 @@ export class OldRequests {
   async #look(): Promise<boolean> {
     const { intake, seams } = this.#options;
     // In wall time, because `sentMs` is stored.
-    const nowMs = seams.clock.now();
-    let [untilMs, hasRequests] = [nowMs - DAY_MS, false];
+    let [untilMs, hasRequests] = [seams.clock.now() - DAY_MS, false];
     for await (const task of this.#requests()) {
       const { sentMs = Infinity } = task.request ?? {};
       hasRequests = true;
