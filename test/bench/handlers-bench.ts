@@ -67,7 +67,7 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
   const missing = redisMissing();
   if (missing !== null) process.stderr.write(`${missing}\n`);
-  const rows = ROWS.filter(({ name }) => options.only.split('|').some((part) => name.includes(part)));
+  const rows = ROWS.filter(({ name }) => options.only.split('|').some((part) => `${name}$`.includes(part)));
   const all = rows.map((row) => ({ row, ours: [] as Sample[], theirs: [] as Sample[] }));
   for (let run = 0; run < options.repeats; run += 1) {
     for (const { row, ours, theirs } of all) {
