@@ -13,12 +13,14 @@ import type { TaskOutcome } from '../../../../core/hooks/tasks.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { deriveId } from './causes.ts';
 
-let lastOrder = 0;
+/** By clock, because each test topology has its own time. */
+const lastOrders = new WeakMap<Clock, number>();
 
 /** Grows with each call on this thread, and with the time across threads and restarts. */
 export function nextOrder(clock: Clock): string {
-  lastOrder = Math.max(lastOrder + 1, Math.floor(clock.now()) * STAMPS_PER_MS);
-  return orderText(lastOrder);
+  const order = Math.max((lastOrders.get(clock) ?? 0) + 1, Math.floor(clock.now()) * STAMPS_PER_MS);
+  lastOrders.set(clock, order);
+  return orderText(order);
 }
 
 export function outcomeOf({ task, end }: EndedTask): TaskOutcome {
