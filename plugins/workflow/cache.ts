@@ -73,10 +73,7 @@ export class RunCache {
     if (state !== undefined && 'token' in state && cached?.token === state.token) return cached;
     const services = this.#servicesOf(key);
     if (state === undefined) return new CachedRun(Run.empty(services.workflow.name), services);
-    return new CachedRun(
-      'steps' in state ? upgrade(state) : new Run(state, state.inline ?? (await entries.list())),
-      services,
-    );
+    return new CachedRun('steps' in state ? upgrade(state) : new Run(state, await entries.list()), services);
   }
 
   /** A task's state is the committed one, and the entries may be ahead of it. So what it reads has no token, and serves no turn. */
@@ -85,7 +82,7 @@ export class RunCache {
     if (cached !== undefined && (cached.run.hasWritten(state) || cached.run.head.token === state.token)) return cached;
     const name = `${state.token}/${key}`;
     const read = async (): Promise<CachedRun> => {
-      const found = new CachedRun(new Run(state, state.inline ?? (await entries.list())), this.#servicesOf(key));
+      const found = new CachedRun(new Run(state, await entries.list()), this.#servicesOf(key));
       if (this.#runs.get(key) === cached) this.keep(key, found);
       return found;
     };

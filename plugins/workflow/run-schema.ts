@@ -53,7 +53,7 @@ const anyRun = object({
   undoing: optional(oneOf('failed', 'cancelled')),
   callers: list(text),
 });
-const head = object({ token: text, order: count, bytes: count, inline: optional(list(object({ name: text }))) });
+const head = object({ token: text, order: count, bytes: count });
 const lists = object({
   stepsLeftOut: optional(count),
   earlyLeftOut: optional(count),

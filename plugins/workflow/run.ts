@@ -5,8 +5,6 @@
  *     start, result     entries: the starting event, and what `run` has returned
  *     step/<number>     an entry for each step, sleep, wait, emit and call
  *     early/<number>    an entry for each event that no wait has taken
- *
- * A small run keeps these entries inside its state, which almost halves the records that it writes.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -25,8 +23,6 @@ import { type SchemaOutput, sizeOf } from './values.ts';
 export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
 /** Far enough below the runtime's limits for one result that the last change always fits. */
 const COMMIT_MAX = { changes: 400, bytes: 2_000_000 } as const;
-/** Each commit writes them all again. A run that outgrows this moves its entries out for good. */
-const INLINE_BYTES_MAX = 2000;
 const LABEL_MAX = 200;
 
 export interface RunHead
@@ -42,8 +38,6 @@ export interface RunHead
   order: number;
   /** Of its results and early events. */
   bytes: number;
-  /** While the run is small: all its entries, by name. */
-  inline?: readonly Entry[] | undefined;
   stepCount?: number | undefined;
   earlyCount?: number | undefined;
   /** From then on, nothing is undone. */
@@ -132,7 +126,7 @@ export class Run {
   #changedBytes = 0;
 
   static empty(workflow: string): Run {
-    return new Run({ workflow, status: 'not-started', callers: [], token: '', order: 0, bytes: 0, inline: [] }, []);
+    return new Run({ workflow, status: 'not-started', callers: [], token: '', order: 0, bytes: 0 }, []);
   }
 
   constructor(head: RunHead, entries: readonly Entry[]) {
@@ -257,11 +251,10 @@ export class Run {
 
   /** The changes since the last call, as a handler's result. */
   takeChanges() {
-    this.#inlineEntries();
     const counts = { stepCount: this.steps.size, earlyCount: this.early.size || undefined };
     const changes = {
       state: Object.assign(this.head, counts, { token: this.#nextToken }),
-      ...(this.#entries.size > 0 && { entries: Object.fromEntries(this.#entries) }),
+      entries: Object.fromEntries(this.#entries),
       ...(this.#tasks.size > 0 && { tasks: Object.fromEntries(this.#tasks) }),
       ...(this.#events.length > 0 && { events: this.#events.splice(0) }),
     };
@@ -283,16 +276,6 @@ export class Run {
     const problem = status === 'failed' && !isExpected ? error : stuck?.error;
     const short = (text?: string) => text?.slice(0, LABEL_MAX);
     return { workflow: short(workflow), status, waitsFor: stuck ? 'a redrive' : short(next), problem: short(problem) };
-  }
-
-  #inlineEntries(): void {
-    const { head } = this;
-    if (head.inline === undefined || !this.hasChanges) return;
-    const all = head.inline.filter(({ name }) => !this.#entries.has(name));
-    for (const [name, value] of this.#entries) if (value !== null) all.push({ name, value });
-    this.#entries.clear();
-    head.inline = sizeOf(all) <= INLINE_BYTES_MAX ? all.sort((a, b) => (a.name < b.name ? -1 : 1)) : undefined;
-    if (head.inline === undefined) for (const { name, value } of all) this.#entries.set(name, value);
   }
 
   get #nextToken(): string {

@@ -37,7 +37,7 @@ export const RUN_VIEW: StateView = {
   },
 
   store(shown, { state, entries }) {
-    const run = isHead(state) ? new Run(state, state.inline ?? entries.list()) : Run.empty('');
+    const run = isHead(state) ? new Run(state, entries.list()) : Run.empty('');
     if (shown === null) return remove(run);
     const issue = issueInRun(shown);
     if (issue !== null)
@@ -46,8 +46,9 @@ export const RUN_VIEW: StateView = {
       );
     const before = pick(run.head, ['status', 'undoing']);
     store(run, shown as WorkflowRun, state !== undefined && !isHead(state));
-    const isSame = !run.hasChanges && isDeepStrictEqual(before, pick(run.head, ['status', 'undoing']));
     const changes = { ...run.takeChanges(), labels: run.labels() };
+    const isSame =
+      Object.keys(changes.entries).length === 0 && isDeepStrictEqual(before, pick(run.head, ['status', 'undoing']));
     // Setting the timer of a stuck run would void its dead letter.
     return isSame || (run.head.stuck && state !== undefined)
       ? changes
@@ -66,14 +67,13 @@ function isHead(state: unknown): state is RunHead {
 }
 
 function show(head: RunHead, key: ViewedKey) {
+  const { entries } = key;
   const { stepCount = 0, earlyCount = 0, error = head.stuck?.error } = head;
-  const small = head.inline && new Run(head, head.inline);
-  const event = (small?.start ?? key.entries.get<StoredStart>('start'))?.event;
-  const result =
-    head.status === 'done' ? (small?.result ?? key.entries.get<Run['result']>('result'))?.value : undefined;
-  const early = Array.from(small?.early.values() ?? fitting(key, 'early/', SHOWN_MAX.early, shownEvent), shownEvent);
+  const event = entries.get<StoredStart>('start')?.event;
+  const result = head.status === 'done' ? entries.get<Run['result']>('result')?.value : undefined;
+  const early = fitting(key, 'early/', SHOWN_MAX.early, shownEvent).map(shownEvent);
   const room = Math.max(SHOWN_MAX.all - JSON.stringify([event, result, early]).length, SHOWN_MAX.early);
-  const steps = [...(small?.steps.values() ?? fitting<StoredStep>(key, 'step/', room, shownStep))]
+  const steps = fitting<StoredStep>(key, 'step/', room, shownStep)
     .sort(byOrder)
     .map((step) => withAttempts(step, key));
   const leftOut = {

@@ -39,18 +39,16 @@ export function timelineRows(entries: readonly TimelineEntry[]): string[][] {
     if (state === undefined) return cellsOf(entry, '').map(printable);
     const before = isCut ? undefined : lastStates.get(pipeline);
     lastStates.set(pipeline, isCut ? undefined : state);
-    return cellsOf(entry, describeState(state, before), before).map(printable);
+    return cellsOf(entry, describeState(state, before)).map(printable);
   });
 }
 
-function cellsOf(entry: TimelineEntry, state: string, before?: unknown): string[] {
+function cellsOf(entry: TimelineEntry, state: string): string[] {
   const { atMs, pipeline, event, outcome, attempts, reason, error, emitted, labels } = entry;
   const details = [
     reason,
     error && `error: ${error}`,
-    ...(isRun(entry)
-      ? describeRun(entry, before)
-      : [state, labels && `labels: ${labelsText(labels)}`, describeEntries(entry)]),
+    ...(isRun(entry) ? describeRun(entry) : [state, labels && `labels: ${labelsText(labels)}`, describeEntries(entry)]),
     emitted.length > 0 && `emitted to ${[...new Set(emitted.map(({ topic }) => topic))].join(', ')}`,
   ];
   const what =
@@ -69,10 +67,8 @@ function isRun({ labels, state }: TimelineEntry): boolean {
 }
 
 /** A run's steps are entries. Its state is mostly bookkeeping. */
-function describeRun({ entries, state, labels = {} }: TimelineEntry, before: unknown): string[] {
-  const known = new Set(inlineEntriesOf(before).map((one) => JSON.stringify(one)));
-  const changed = (entries ?? inlineEntriesOf(state)).filter((one) => !known.has(JSON.stringify(one)));
-  const steps = changed.filter(({ name, value }) => name.startsWith('step/') && value !== null);
+function describeRun({ entries, labels = {} }: TimelineEntry): string[] {
+  const steps = (entries ?? []).filter(({ name, value }) => name.startsWith('step/') && value !== null);
   const changes = steps.map(({ value, isCut }) => {
     // A large step is cut, but begins with its name and status.
     const start = isCut && /"name":"(?<name>(?:[^"\\]|\\.)*)".*?"status":"(?<status>\w+)"/.exec(String(value))?.groups;
@@ -84,12 +80,6 @@ function describeRun({ entries, state, labels = {} }: TimelineEntry, before: unk
     changes.length === 0 ? '' : `steps: ${shorten(changes.join(', '), CHANGES_SHOWN_MAX)}`,
     `run: ${labels.status}`,
   ];
-}
-
-/** A small run has its entries inside its state. */
-function inlineEntriesOf(state: unknown): NonNullable<TimelineEntry['entries']> {
-  const { inline } = propertiesOf(state);
-  return Array.isArray(inline) ? inline : [];
 }
 
 /** A long state begins the same way in every row, so its row shows what has changed. */

@@ -105,11 +105,11 @@ export function RunChanges({
   const { state, entries, moreEntries = 0 } = entry;
   const { workflow, status, undoing } = fieldsOf(state);
   // Up to data format 6, the state had the steps.
-  const known = new Set((isRun(before) ? before.steps : inlineEntriesOf(before)).map((one) => JSON.stringify(one)));
+  const known = new Set(isRun(before) ? before.steps.map((step) => JSON.stringify(step)) : []);
   const changes = isRun(state)
     ? state.steps.filter((step) => !known.has(JSON.stringify(step))).map((step) => [step.name, changeOf(step)])
-    : (entries ?? inlineEntriesOf(state)).flatMap(({ name, value, isCut }) => {
-        if (!name.startsWith('step/') || known.has(JSON.stringify({ name, value }))) return [];
+    : (entries ?? []).flatMap(({ name, value, isCut }) => {
+        if (!name.startsWith('step/')) return [];
         if (isCut) return cutChangeOf(String(value), undoing ?? fieldsOf(before).undoing);
         return isStep(value) ? [[value.name, changeOf(value)]] : [];
       });
@@ -129,12 +129,6 @@ export function RunChanges({
       ))}
     </ul>
   );
-}
-
-/** A small run has its entries inside its state. */
-function inlineEntriesOf(state: unknown): NonNullable<TimelineEntry['entries']> {
-  const { inline } = fieldsOf(state);
-  return Array.isArray(inline) ? inline : [];
 }
 
 /** The timeline has only the beginning of a large step: its name and status, and not its undo. */

@@ -195,8 +195,7 @@ class Model {
         );
       }
     }
-    const { status, error, inline = [] } = JSON.parse(this.#state);
-    for (const { name, value } of inline) this.#entries.set(name, JSON.stringify(value));
+    const { status, error } = JSON.parse(this.#state);
     return { status, result: error ?? this.#entries.get('result'), effects: this.effects, emitted: this.emitted };
   }
 

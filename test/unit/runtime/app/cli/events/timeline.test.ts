@@ -65,15 +65,4 @@ t('a state that was stored only in part is not compared', () => {
   assert.match(`${cut}\n${next}`, /^state: .+…\nstate: .+…$/);
 });
 
-t("a run's row has only the steps that have changed, also when they move from its state into entries", () => {
-  const step = (name: string, status = 'done') => ({ name: `step/${name}`, value: { name, status } });
-  const labels = { workflow: 'order', status: 'running' };
-  const [, small, moved] = detailsOf(
-    { labels, state: { callers: [], inline: [step('a')] } },
-    { labels, state: { callers: [], inline: [step('a'), step('b', 'pending')] } },
-    { labels, state: { callers: [] }, entries: [step('a'), step('b')] },
-  );
-  assert.equal([small, moved], ['steps: b pending; run: running', 'steps: b done; run: running']);
-});
-
 t.run();
