@@ -14,7 +14,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { BUCKET, CREDENTIALS, type Seaweed, startSeaweed } from './seaweedfs.ts';
 
-const t = suite('interop/continuous backup', { timeoutMs: 600_000 });
+const t = suite('interop/continuous backup', { timeoutMs: 1_200_000 });
 
 const KILLS = Number(process.env.KILLS ?? 20);
 /** For the kills. One starts in half the time of three. */

@@ -24,6 +24,7 @@ const DEFAULT_TIMEOUT_MS = 600_000;
 export const LONGEST: readonly string[] = [
   'install/install',
   'install/agent',
+  'install/next',
   'interop/kafka-propagator',
   'interop/continuous-backup',
   'interop/apache-ensemble',
