@@ -1,6 +1,6 @@
 /**
- * Compiles scripts, and keeps V8's code for the next start, in a file beside them: whoever can write there can change the scripts too.
- * Where nobody can, each start compiles them. Node.js's own cache needs version 22, and would apply to the whole host program.
+ * Compiles scripts, and keeps V8's code for the next start, in a file beside them, which needs the same write access as the scripts.
+ * In a read-only folder, each start compiles them. Node.js's own cache needs version 22, and would apply to the whole host program.
  */
 
 import { accessSync, constants, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';

@@ -65,7 +65,7 @@ function viewedTask(records: KeyStore, key: string, name: string): ViewedTask | 
   };
 }
 
-/** The key for which a view may show something else after this note; null if there is none. */
+/** The key whose view this note may change, or null. */
 export function viewedKeyOf(record: StoreRecord): string | null {
   return record.type === 'note' && isTaskNote(record.name) ? namesIn(record.name).key : keyOfEntryRecord(record);
 }

@@ -1,4 +1,4 @@
-/** Describes who waits and why, for people who look at a pipeline. */
+/** Describes which tenants are waiting, and which limit holds each. */
 
 import { STAMPS_PER_MS, tenantOf } from '../../tenants/lane.ts';
 import { TenantCounts } from '../../tenants/tenant-counts.ts';

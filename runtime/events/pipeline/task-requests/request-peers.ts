@@ -16,7 +16,7 @@ export interface RequestPeer {
 
 export interface RequestPeers {
   all(): readonly RequestPeer[];
-  /** The stored name of the pipeline that replies for a topic. @throws RangeError if there is none, or several */
+  /** The stored name of the pipeline that replies for a topic. @throws RangeError unless exactly one does */
   replierOf(topic: string, wanted: string | undefined): string;
   /** Whether a pipeline of this stored name has committed something, and was not forgotten. */
   isKnown(pipeline: string): Promise<boolean>;

@@ -88,7 +88,7 @@ export class StoredReplies implements CommitPart {
     }
   }
 
-  /** The committed reply; null if there is none, or the store is loading. */
+  /** The committed reply. Null before its commit, and while the store is loading. */
   replyTo(address: TaskAddress): Reply | null {
     const { store } = this.#options.intake;
     const note = store.mirror.attempt(() => store.noteOf(replyNoteOf(address)));

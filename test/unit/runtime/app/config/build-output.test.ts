@@ -21,7 +21,7 @@ t('a relative directory in the output of a build is refused, with a path to use'
   await assert.rejects(warningsIn('', { dataLogDir: '.next/logs' }), /dataLogDir/);
 });
 
-t('a directory outside it is fine, and so is none', async () => {
+t('a start with a directory outside it, or without one, is accepted', async () => {
   assert.is(await warningsIn('.next/standalone', { dataDir: '../../data' }), '');
   assert.is(await warningsIn('.next/standalone', {}, { THREADKEEPER_DATA_DIR: join(project.path, 'data') }), '');
   assert.is(await warningsIn('.next/standalone', { inMemory: true }), '');
