@@ -214,6 +214,11 @@ repository('no any, no skipped test and no other word that has no place in our c
   );
 });
 
+repository("errors are recognized by isError, because those of Node.js fail instanceof in Jest's sandbox", () => {
+  const inNode = product.filter(({ path }) => path !== 'core/kit/errors.ts' && !path.includes('/page/site/'));
+  assertNone(inNode.flatMap(({ path, text }) => findLines(path, text.code, [/\binstanceof Error\b/])));
+});
+
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {
   const run = [...findTestFiles(root, []), ...findTestFiles(root, [...ON_REQUEST, ...SLOW_FILES, SOAK])].map(
     ({ name }) => `test/${name}`,

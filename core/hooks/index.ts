@@ -69,7 +69,7 @@ export { FencedError, NonRetryableError, RetryLaterError, UnavailableError } fro
 export { type GeneratorRequestOptions, RequestError, type RequestOptions } from '../events/results/reply.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
-export { CompactedError } from '../kit/errors.ts';
+export { CompactedError, hasCode, isError, messageOf } from '../kit/errors.ts';
 export { EvictingBudget } from '../kit/evicting-budget.ts';
 export {
   checked,

@@ -14,6 +14,7 @@ import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
+import { messageOf } from '../kit/errors.ts';
 import type { Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
 
 export const OUTPUTS_MAX = 4096;
@@ -45,7 +46,7 @@ export class OperatorError extends Error {
   readonly operator: string;
 
   constructor({ name, plugin }: ChainLink, cause: unknown) {
-    super(cause instanceof Error ? cause.message : String(cause), { cause });
+    super(messageOf(cause), { cause });
     this.name = 'OperatorError';
     this.plugin = plugin;
     this.operator = name;

@@ -132,9 +132,23 @@ export function isOutcome(error: unknown, ...codes: readonly OutcomeCode[]): err
   return error instanceof EnsembleError && codes.includes(error.code);
 }
 
-/** Also recognizes errors from another realm, such as Jest's sandbox. */
+/** Like `instanceof Error`, but also true across realms: in Jest's sandbox, Node.js's own errors come from another one. */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
+  return value instanceof Error || /^\[object (Error|DOMException)]$/.test(Object.prototype.toString.call(value));
+}
+
+/** Whether a thrown value is an error with this `code`, such as `ENOENT`. */
+export function hasCode(error: unknown, code: string): boolean {
+  return isError(error) && 'code' in error && error.code === code;
+}
+
+/** Whether a call to the operating system has failed. */
+export function isSystemError(error: unknown): error is Error & { readonly syscall: unknown } {
+  return isError(error) && 'syscall' in error;
+}
+
+export function asError(thrown: unknown): Error {
+  return isError(thrown) ? thrown : new Error(String(thrown));
 }
 
 /** The message of any thrown value, even if it is not an Error. */

@@ -16,6 +16,8 @@ import {
   type Clock,
   defineHandler,
   fields,
+  hasCode,
+  isError,
   number,
   optional,
   partOf,
@@ -57,7 +59,7 @@ export default defineHandler({
         }
         const lines = values.map((value) => `${JSON.stringify(value ?? null)}\n`);
         await output.append(Buffer.from(lines.join(''))).catch((cause: unknown) => {
-          if (!(cause instanceof Error && 'code' in cause && TEMPORARY.has(cause.code))) throw cause;
+          if (!(isError(cause) && 'code' in cause && TEMPORARY.has(cause.code))) throw cause;
           throw new UnavailableError(`${file}: ${cause.message}`, { cause });
         });
         return undefined;
@@ -189,7 +191,7 @@ async function unlessAbsent<Result>(work: Promise<Result>): Promise<Result | nul
   try {
     return await work;
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return null;
+    if (hasCode(error, 'ENOENT')) return null;
     throw error;
   }
 }

@@ -23,6 +23,7 @@ import {
   checked,
   defineHandler,
   fields,
+  isError,
   NonRetryableError,
   number,
   oneOf,
@@ -212,7 +213,7 @@ function takeCredentials(target: URL): Readonly<Record<string, string>> {
 }
 
 function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   // A host with several addresses fails with one error for each, and no message of its own.
-  return error instanceof AggregateError ? error.errors.map(reasonOf).join(', ') : error.message;
+  return 'errors' in error && Array.isArray(error.errors) ? error.errors.map(reasonOf).join(', ') : error.message;
 }

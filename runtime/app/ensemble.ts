@@ -6,7 +6,7 @@
 import { cpus, loadavg } from 'node:os';
 import { join } from 'node:path';
 import type { MessagePort } from 'node:worker_threads';
-import { ConfigError } from '../../core/kit/errors.ts';
+import { ConfigError, hasCode } from '../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { LocalObserver } from '../client/local/local-observer.ts';
 import { NO_PIPELINES, type PipelinesReport } from '../ensemble/admin/metrics/runtime-report.ts';
@@ -263,7 +263,7 @@ export class Ensemble {
     try {
       await (await this.supervisor.control(replica)).call('freeze', ms);
     } catch (error) {
-      const isGone = error instanceof Error && 'code' in error && error.code === 'CONTROL_DOWN';
+      const isGone = hasCode(error, 'CONTROL_DOWN');
       if (!isGone) throw error;
     }
   }

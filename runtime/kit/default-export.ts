@@ -3,6 +3,7 @@
  * inside another default, the whole `module.exports`.
  */
 
+import { isError } from '../../core/kit/errors.ts';
 import { isTypeScript, prepareTypeScript, withWayOut } from './typescript-modules.ts';
 
 /** @param url  of a file, or the name of a package @throws SyntaxError with file, line and column; what the module throws */
@@ -22,7 +23,7 @@ export async function importDefault(url: string): Promise<unknown> {
 
 /** For `@/lib/db`, `~/db`, `$lib/db` and `#imports`, which no package can be called. */
 function withAliasHint(error: unknown): Error | null {
-  if (!(error instanceof Error)) return null;
+  if (!isError(error)) return null;
   const [, alias] =
     /(?:Cannot find (?:package|module)|import specifier) ['"]((?:@\/|[~$#])[^'"]*)/.exec(error.message) ?? [];
   if (alias === undefined) return null;

@@ -8,6 +8,7 @@
  */
 
 import { hostname } from 'node:os';
+import { isError } from '../../core/kit/errors.ts';
 import { wallMs } from './clock.ts';
 
 export type LogLevel = 'info' | 'warn' | 'error';
@@ -93,6 +94,6 @@ function errorIn(stack: string): { readonly type: string; readonly message: stri
 
 /** An error as a log shows it: name and message; the stack only of an InvariantViolation, which is a bug. */
 export function describeError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   return error.name === 'InvariantViolation' ? (error.stack ?? error.message) : `${error.name}: ${error.message}`;
 }

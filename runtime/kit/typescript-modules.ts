@@ -10,6 +10,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isMainThread } from 'node:worker_threads';
+import { isError } from '../../core/kit/errors.ts';
 
 const TYPESCRIPT = /^file:[^?#]*\.[cm]?ts(?:[?#]|$)/;
 const TSX = /(?:^|[\s=/\\])tsx(?:$|[\s/\\])/;
@@ -53,7 +54,7 @@ export async function prepareTypeScript(url: string): Promise<void> {
 
 /** @returns an error that names the way out; null if TypeScript is not the cause */
 export function withWayOut(error: unknown): Error | null {
-  if (!(error instanceof Error) || !('code' in error)) return null;
+  if (!isError(error) || !('code' in error)) return null;
   const isInexact = error.code === 'ERR_UNSUPPORTED_DIR_IMPORT' || isMissingFile(error);
   const wayOut = isInexact && registering === null ? EXACT_IMPORTS : WAYS_OUT[String(error.code)];
   if (wayOut === undefined) return null;

@@ -63,6 +63,24 @@ t('Jest runs the example, and ends by itself', async () => {
   assert.ok(!output.includes('did not exit'), output);
 });
 
+t('in the ES module mode of Jest, a runtime on disk keeps its state over a restart', async () => {
+  const test = `
+    import { start } from 'threadkeeper';
+    import { defineHandler } from 'threadkeeper/plugin';
+    const handle = (_event, { state = 0 }) => ({ state: state + 1, reply: state + 1 });
+    const use = defineHandler({ name: 'count', state: true, create: () => ({ handle }) });
+    const pipelines = [{ name: 'p', topic: 'in', handler: { use } }];
+    test.each([1, 2])('start %i', async (count) => {
+      const runtime = await start({ config: { ensemble: { replicas: 1, clientPort: 0 }, propagator: 'log', pipelines } });
+      expect(await runtime.request('in', { type: 'x', subject: 'a' }).finally(() => runtime.close())).toBe(count);
+    });`;
+  writeFileSync(resolve(project.path, 'disk.test.mjs'), test);
+  const output = await run('node_modules/.bin/jest', ['--testRegex', 'disk.test.mjs', ...PATIENCE], {
+    NODE_OPTIONS: '--experimental-vm-modules',
+  });
+  assert.match(output, /Tests: +2 passed, 2 total/);
+});
+
 /** With what Node.js alone cannot run: an enum, and an import without its extension. */
 const TYPESCRIPT = {
   'factor.ts': 'export enum Factor { Double = 2 }',

@@ -7,6 +7,7 @@
  * Source: CloudEvents specification 1.0.2, "HTTP Protocol Binding"; RFC 3986 for the encoding of header values; W3C Trace Context.
  */
 
+import { messageOf } from '../../kit/errors.ts';
 import { parseJson as readJson } from '../../kit/json-text.ts';
 import { merged } from '../../kit/merged.ts';
 import { decodeText, isEncoding, utf8In } from '../../kit/saved-text.ts';
@@ -226,7 +227,7 @@ function textOf(contentType: string, body: Uint8Array): string {
   try {
     return decodeText(body, charset);
   } catch (error) {
-    throw new HttpEventError(400, `the body: ${error instanceof Error ? error.message : String(error)}`);
+    throw new HttpEventError(400, `the body: ${messageOf(error)}`);
   }
 }
 
@@ -241,7 +242,7 @@ function parseText(text: string, place: string): unknown {
   try {
     return readJson(text);
   } catch (error) {
-    throw new HttpEventError(400, `${place}: invalid JSON: ${error instanceof Error ? error.message : String(error)}`);
+    throw new HttpEventError(400, `${place}: invalid JSON: ${messageOf(error)}`);
   }
 }
 

@@ -11,6 +11,7 @@
  * through the topic, as in earlier releases: `redrivefor` then names that pipeline, and the others skip the event.
  */
 
+import { messageOf } from '../../kit/errors.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { type CloudEvent, parseEvent } from '../envelope/envelope.ts';
@@ -54,7 +55,7 @@ export function checkFilter({ since, until }: RedriveFilter): void {
     try {
       if (time !== undefined) parseTime(time);
     } catch (error) {
-      throw new RangeError(`${name}: ${error instanceof Error ? error.message : String(error)}`);
+      throw new RangeError(`${name}: ${messageOf(error)}`);
     }
   }
 }

@@ -5,7 +5,7 @@
 
 import type { IncomingMessage } from 'node:http';
 import { gunzipSync } from 'node:zlib';
-import { EvictingBudget } from 'threadkeeper/plugin';
+import { EvictingBudget, hasCode } from 'threadkeeper/plugin';
 import { noRoom, Refusal, SILENCE_MS_MAX } from './refusal.ts';
 
 export interface BodyLimits {
@@ -42,7 +42,7 @@ export class Bodies {
     try {
       return gunzipSync(body, { maxOutputLength: this.#bytesMax });
     } catch (error) {
-      if (error instanceof RangeError) throw this.#tooLong();
+      if (hasCode(error, 'ERR_BUFFER_TOO_LARGE')) throw this.#tooLong();
       throw new Refusal(400, 'the body is not gzip, as its content encoding says');
     }
   }

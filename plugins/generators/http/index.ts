@@ -36,6 +36,7 @@ import {
   defineGenerator,
   fields,
   flag,
+  messageOf,
   number,
   optional,
   type StepContext,
@@ -138,7 +139,7 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
       await once(this.#server, 'listening');
     } catch (error) {
       if (report === undefined) throw error;
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       report({ state: 'failing', detail: `cannot listen at ${host}:${port}: ${reason}; retrying` });
       return;
     }

@@ -7,6 +7,7 @@
 import {
   type EventInit,
   keyAt,
+  messageOf,
   number,
   oneOf,
   optional,
@@ -77,7 +78,7 @@ function lineEvent(line: string, { format, type }: LineOptions): EventInit | Und
   try {
     value = parseJson(line);
   } catch (error) {
-    return new UndecodedEvent(line, `the line is not JSON: ${error instanceof Error ? error.message : String(error)}`);
+    return new UndecodedEvent(line, `the line is not JSON: ${messageOf(error)}`);
   }
   const event = format === 'json' ? { type, data: value } : isEvent(value) ? withoutNulls(value) : null;
   return event ?? new UndecodedEvent(line, 'the line is JSON, but not a CloudEvent: it has no type');

@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
-import { encodingFrom } from 'threadkeeper/plugin';
+import { encodingFrom, hasCode } from 'threadkeeper/plugin';
 import { type Line, LineSplitter } from './line-splitter.ts';
 
 const CHUNK_BYTES = 64 * 1024;
@@ -71,7 +71,7 @@ export class TailedFile {
     try {
       handle = await open(path, 'r');
     } catch (error) {
-      if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return null;
+      if (hasCode(error, 'ENOENT')) return null;
       throw error;
     }
     return new TailedFile(identityOf(await handle.stat({ bigint: true })), name, handle, options);

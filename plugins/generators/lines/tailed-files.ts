@@ -8,6 +8,7 @@
  * Bound: `FILES_MAX` open files; the others wait, with one warning.
  */
 
+import { messageOf } from '../../../core/hooks/index.ts';
 import { type FollowedNames, type FoundFile, listFiles } from './found-files.ts';
 import type { Line } from './line-splitter.ts';
 import { BEGINNING, type FilePosition, TailedFile, type TailedFileOptions } from './tailed-file.ts';
@@ -234,7 +235,7 @@ export class TailedFiles {
     try {
       return await open();
     } catch (error) {
-      this.#problem = error instanceof Error ? error.message : String(error);
+      this.#problem = messageOf(error);
       return null;
     }
   }

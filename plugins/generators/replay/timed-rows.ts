@@ -2,7 +2,7 @@
 
 import { readFile, stat } from 'node:fs/promises';
 import { extname } from 'node:path';
-import { decodeText, parseJson } from 'threadkeeper/plugin';
+import { decodeText, messageOf, parseJson } from 'threadkeeper/plugin';
 import type { DecimalMark } from './column-type.ts';
 import { parseTable, type TableOptions, valueIn } from './table.ts';
 import { TimeColumnError, type TimeRules, timesOf, writtenTime } from './time-column.ts';
@@ -45,7 +45,7 @@ export async function readTimedRows(
   try {
     return timedRows(bytes, path, { ...reading, warn: (problem) => warn(`${path}, ${problem}`) });
   } catch (cause) {
-    throw new Error(`${path}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+    throw new Error(`${path}: ${messageOf(cause)}`, { cause });
   }
 }
 
@@ -55,7 +55,7 @@ function textIn(bytes: Uint8Array, encoding: string | null): string {
   try {
     return decodeText(bytes, encoding ?? undefined);
   } catch (cause) {
-    throw new Error(`${cause instanceof Error ? cause.message : String(cause)}, or set encoding`, { cause });
+    throw new Error(`${messageOf(cause)}, or set encoding`, { cause });
   }
 }
 

@@ -8,7 +8,7 @@
 
 import { isAbsolute, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { UnavailableError } from 'threadkeeper/plugin';
+import { isError, UnavailableError } from 'threadkeeper/plugin';
 
 export type SqlValue = string | number | null;
 
@@ -166,11 +166,11 @@ async function isLost({ database, canPing }: Opened, error: unknown): Promise<bo
 }
 
 export function isAway(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   const code = propertyOf(error, 'code');
   if (error instanceof UnavailableError || NETWORK_CODE.test(code) || SERVER_CODE.test(code)) return true;
   if (propertyOf(error, 'syscall') === 'connect' || LOST_MESSAGE.test(error.message)) return true;
-  return error.cause instanceof Error && NETWORK_CODE.test(propertyOf(error.cause, 'code'));
+  return isError(error.cause) && NETWORK_CODE.test(propertyOf(error.cause, 'code'));
 }
 
 function propertyOf(error: unknown, name: string): string {

@@ -9,7 +9,7 @@
  */
 
 import type { Admin } from '@platformatic/kafka';
-import type { BrokerGroups, StepContext } from 'threadkeeper/plugin';
+import { type BrokerGroups, isError, type StepContext } from 'threadkeeper/plugin';
 import { callBroker, KafkaClients, kafkaCode, versionFault } from './client.ts';
 import type { Unpacking } from './fetch-response.ts';
 import type { KafkaOptions } from './options.ts';
@@ -276,7 +276,7 @@ function isRefusal(code: string | null): code is string {
 }
 
 function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  const inner = error instanceof AggregateError ? error.errors[0] : error.cause;
-  return inner instanceof Error ? `${error.message} (${reasonOf(inner)})` : error.message;
+  if (!isError(error)) return String(error);
+  const inner: unknown = 'errors' in error && Array.isArray(error.errors) ? error.errors[0] : error.cause;
+  return isError(inner) ? `${error.message} (${reasonOf(inner)})` : error.message;
 }

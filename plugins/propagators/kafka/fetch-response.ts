@@ -13,7 +13,7 @@ import {
   readRecord,
   readRecordsBatch,
 } from '@platformatic/kafka';
-import type { BrokerGroups } from 'threadkeeper/plugin';
+import { type BrokerGroups, isError } from 'threadkeeper/plugin';
 
 /** About what a decoded record, or one of its headers, takes in memory beside its bytes. */
 const PART_BYTES = 128;
@@ -106,7 +106,7 @@ export function unpackBatches(packed: Buffer, reading: Reading): RecordsBatch[] 
 }
 
 function faultOf(error: unknown, { batchBytesMax }: Unpacking): string {
-  if (!(error instanceof Error)) return `cannot be read: ${error}`;
+  if (!isError(error)) return `cannot be read: ${error}`;
   if (error.name !== 'OversizedBatchError') return `cannot be read: ${error.message}`;
   return `unpacks to more than ${batchBytesMax} bytes: raise the option batchBytesMax`;
 }

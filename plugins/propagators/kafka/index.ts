@@ -6,7 +6,7 @@
  * [Topics on Apache Kafka](apache-kafka.md) covers the client that you must install, logins, and what happens when brokers fail.
  */
 
-import { definePropagator, type Propagator, type StepContext } from 'threadkeeper/plugin';
+import { definePropagator, hasCode, messageOf, type Propagator, type StepContext } from 'threadkeeper/plugin';
 import { type KafkaOptions, options } from './options.ts';
 
 const CLIENT = '@platformatic/kafka';
@@ -16,8 +16,8 @@ async function open(chosen: KafkaOptions, context: StepContext): Promise<Propaga
   if (context.brokerGroups === undefined)
     throw new Error('the kafka propagator needs the runtime with its ensemble: use memory here');
   const { openKafkaTopic } = await import('./topic.ts').catch((error: unknown) => {
-    const isMissing = error instanceof Error && 'code' in error && error.code === 'ERR_MODULE_NOT_FOUND';
-    if (!isMissing || !error.message.includes(CLIENT)) throw error;
+    const isMissing = hasCode(error, 'ERR_MODULE_NOT_FOUND');
+    if (!isMissing || !messageOf(error).includes(CLIENT)) throw error;
     throw new Error(`the kafka propagator needs the package ${CLIENT}: npm install ${CLIENT}@${VERSION}`, {
       cause: error,
     });

@@ -10,6 +10,7 @@ import {
   decodeText,
   fields,
   flag,
+  messageOf,
   number,
   object,
   oneOf,
@@ -118,7 +119,7 @@ function secretIn(path: string, kind: 'password' | 'token'): string {
   try {
     password = decodeText(readFileSync(path)).trim();
   } catch (error) {
-    throw new Error(`sasl.${kind}File: ${path}: ${error instanceof Error ? error.message : String(error)}`, {
+    throw new Error(`sasl.${kind}File: ${path}: ${messageOf(error)}`, {
       cause: error,
     });
   }

@@ -1,17 +1,18 @@
 /** A Kafka topic as a propagator: opens it, or creates it, and hands out its parts. */
 
-import type {
-  BrokerGroups,
-  CloudEvent,
-  ExternalMember,
-  ExternalTopic,
-  Propagator,
-  ScannedEvents,
-  ScanStart,
-  StepContext,
-  Subscription,
-  TopicCursor,
-  TransactionPart,
+import {
+  type BrokerGroups,
+  type CloudEvent,
+  type ExternalMember,
+  type ExternalTopic,
+  isError,
+  type Propagator,
+  type ScannedEvents,
+  type ScanStart,
+  type StepContext,
+  type Subscription,
+  type TopicCursor,
+  type TransactionPart,
 } from 'threadkeeper/plugin';
 import { KafkaCluster, type TopicLayout } from './cluster.ts';
 import { openCursor, scanFrom } from './cursor.ts';
@@ -207,5 +208,5 @@ class KafkaTopic implements Propagator {
 
 /** The client replaces Kafka's error by one of its own. */
 function isUnknownTopic(error: unknown): boolean {
-  return error instanceof Error && error.message.startsWith('Unknown topic');
+  return isError(error) && error.message.startsWith('Unknown topic');
 }

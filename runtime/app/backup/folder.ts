@@ -12,6 +12,7 @@
 import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
+import { isSystemError } from '../../../core/kit/errors.ts';
 import { lockDirectory } from '../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem, readFully, replaceFile, writeFully } from '../../ensemble/storage/file-system.ts';
@@ -183,7 +184,7 @@ export function restoreInPlace(
       lock.release();
     }
   } catch (cause) {
-    if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
+    if (!isSystemError(cause)) throw cause;
     throw new DataDirectoryError(path, `its backup cannot be restored (${cause.message})`, { cause });
   }
 }

@@ -15,7 +15,7 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quorumSize } from '../../../core/ensemble/zab/quorum.ts';
-import { messageOf } from '../../../core/kit/errors.ts';
+import { hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../core/kit/ids.ts';
 import { counterOf, epochOf, firstZxidOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { Client } from '../../client/client.ts';
@@ -337,7 +337,7 @@ async function openTopics(
 /** @throws the error, unless another attempt may help */
 function reasonToRetry(error: unknown): string {
   if (error instanceof TryAgain) return error.message;
-  if (error instanceof Error && 'code' in error && error.code === 'CONTROL_DOWN') return RESTARTING;
+  if (hasCode(error, 'CONTROL_DOWN')) return RESTARTING;
   throw error;
 }
 

@@ -1,7 +1,7 @@
 /** `threadkeeper backup`: copies one moment of a running process into a folder, and shows its progress. */
 
 import { resolve } from 'node:path';
-import { messageOf } from '../../../core/kit/errors.ts';
+import { isSystemError, messageOf } from '../../../core/kit/errors.ts';
 import { formatZxid } from '../../../core/kit/zxid.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { systemCodeOf } from '../../ensemble/storage/errors.ts';
@@ -75,7 +75,7 @@ async function copyWithProgress(run: BackupRun, moment: BackupPoint): Promise<vo
   try {
     await run.copy(moment);
   } catch (cause) {
-    if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
+    if (!isSystemError(cause)) throw cause;
     const isLinkGone = systemCodeOf(cause) === 'ENOENT' && cause.message.includes(LINKS_PREFIX);
     const problem = isLinkGone ? `the process has stopped, or you cannot see its ${moment.dataDir}` : messageOf(cause);
     throw new BackupError(`the backup is incomplete (${problem}): run it again to continue`, { cause });

@@ -11,6 +11,7 @@
 
 import { type FSWatcher, readlinkSync, statSync, watch } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { hasCode } from '../../../core/kit/errors.ts';
 import { digestOfFile } from '../../events/pipeline/plugins/plugin-code.ts';
 
 /** Longer than an editor or compiler takes between two files. */
@@ -111,7 +112,7 @@ export class FileWatch {
       watcher.on('error', () => this.#scheduleCheck());
       this.#watchers.set(directory, watcher);
     } catch (error) {
-      const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
+      const isMissing = hasCode(error, 'ENOENT');
       if (isMissing && directory !== path) this.#watchName(directory);
       else this.#options.failed(error);
     }

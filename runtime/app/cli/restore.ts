@@ -3,7 +3,7 @@
 import fs from 'node:fs';
 import { resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
-import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
+import { ConfigError, isSystemError, messageOf } from '../../../core/kit/errors.ts';
 import type { BackupSettings } from '../../ensemble/replica/ensemble-config.ts';
 import { lockDirectory } from '../../ensemble/storage/directory-lock.ts';
 import { isStorageError } from '../../ensemble/storage/errors.ts';
@@ -78,7 +78,7 @@ export async function restoreInto(
 /** Prints an expected error, and rethrows any other. */
 export function reportFailure(error: unknown): ExitCode {
   const isUsage = error instanceof ConfigError || error instanceof InvalidArgumentError || isStorageError(error);
-  if (!isUsage && !(error instanceof BackupError) && !(error instanceof Error && 'syscall' in error)) throw error;
+  if (!isUsage && !(error instanceof BackupError) && !isSystemError(error)) throw error;
   console.error(`threadkeeper: ${messageOf(error)}`);
   return isUsage ? ExitCode.usage : ExitCode.failure;
 }

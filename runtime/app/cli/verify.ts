@@ -3,7 +3,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
-import { messageOf } from '../../../core/kit/errors.ts';
+import { isSystemError, messageOf } from '../../../core/kit/errors.ts';
 import { DirectoryInUseError, isStorageError } from '../../ensemble/storage/errors.ts';
 import { isBucket } from '../backup/continuous/open-location.ts';
 import { type Verdict, verifyDirectory } from '../verify-directory.ts';
@@ -25,7 +25,7 @@ export async function runVerify(target: string, flags: VerifyFlags): Promise<Exi
       flags,
     );
   } catch (error) {
-    if (!isStorageError(error) && !(error instanceof Error && 'syscall' in error)) throw error;
+    if (!isStorageError(error) && !isSystemError(error)) throw error;
     const hint = error instanceof DirectoryInUseError ? '\nTo check it while it runs, verify a backup of it.' : '';
     console.error(`threadkeeper: ${messageOf(error)}${hint}`);
     return ExitCode.usage;

@@ -12,7 +12,7 @@ import { basename, dirname, extname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { PublicExplorer } from 'cosmiconfig';
 import { isPlain } from '../../../core/events/plan/differences.ts';
-import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
+import { ConfigError, hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { parseJsonConfig } from '../../../core/kit/json-text.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
 import { kindOfFile } from './kind-of-file.ts';
@@ -188,7 +188,7 @@ async function contentOf(path: string, { isAgain = false }: ConfigReadOptions): 
     return (await importDefault(isAgain ? `${url}?changed=${statSync(path).mtimeMs}` : url)) ?? {};
   } catch (error) {
     // Node.js strips types itself from 22.18 on. Before that it takes the project's `tsx`.
-    const isTooOld = error instanceof Error && 'code' in error && error.code === 'ERR_UNKNOWN_FILE_EXTENSION';
+    const isTooOld = hasCode(error, 'ERR_UNKNOWN_FILE_EXTENSION');
     if (isTooOld && extname(path) === '.ts') {
       throw fileError(path, {
         expected:

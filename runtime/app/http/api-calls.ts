@@ -12,7 +12,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { EventFormatError } from '../../../core/events/envelope/envelope.ts';
 import { RequestError } from '../../../core/events/results/reply.ts';
-import { ConfigError, isOutcome, messageOf } from '../../../core/kit/errors.ts';
+import { ConfigError, isError, isOutcome, messageOf } from '../../../core/kit/errors.ts';
 import type { AdminRequests, RequestDescription } from '../../ensemble/admin/admin-requests.ts';
 import { readVersion } from '../../ensemble/admin/server-version.ts';
 import { CALLER_HEADER, THIS_PROCESS } from '../remote/messages.ts';
@@ -88,7 +88,7 @@ export interface Problem {
 }
 
 export function describeProblem(error: unknown): Problem {
-  const code = error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : null;
+  const code = isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : null;
   return { error: messageOf(error), code };
 }
 
@@ -96,7 +96,7 @@ export function statusOf(error: unknown): number {
   if (isOutcome(error, 'NO_NODE')) return 404;
   if (isOutcome(error, 'NO_AUTH')) return 403;
   if (isOutcome(error, 'BAD_VERSION', 'NODE_EXISTS', 'NOT_EMPTY')) return 409;
-  const code = error instanceof Error && 'code' in error ? error.code : null;
+  const code = isError(error) && 'code' in error ? error.code : null;
   if (code === 'UNKNOWN_REQUEST') return 404;
   if (error instanceof RequestError && error.reason === 'conflict') return 409;
   const isInvalid = [TypeError, RangeError, EventFormatError, ConfigError].some((kind) => error instanceof kind);

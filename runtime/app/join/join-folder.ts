@@ -13,6 +13,7 @@ import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
+import { isSystemError } from '../../../core/kit/errors.ts';
 import { prepareSocketDirectory, removeSocket, shortPathOf } from '../../ensemble/admin/admin-sockets.ts';
 import { listen } from '../../ensemble/net/sockets.ts';
 import { makePrivateDirectory } from '../../ensemble/storage/data-directory.ts';
@@ -47,7 +48,7 @@ export class JoinFolder {
       // Kubernetes opens a volume's folders to its group.
       fs.chmodSync(this.path, 0o700);
     } catch (cause) {
-      if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
+      if (!isSystemError(cause)) throw cause;
       throw new DataDirectoryError(dataDir, `it cannot be joined (${cause.message})`, { cause });
     }
   }

@@ -15,7 +15,7 @@
 import { resolve } from 'node:path';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../core/events/plan/redaction.ts';
-import { ConfigError } from '../../../core/kit/errors.ts';
+import { asError, ConfigError } from '../../../core/kit/errors.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
@@ -295,7 +295,7 @@ export class LiveConfig {
       this.#condition = { number, problem: null };
       if (plan.steps.length > 0) log('info', `runs configuration ${number}, which ${entry.author} applied elsewhere`);
     } catch (error) {
-      const { message } = error instanceof Error ? error : new Error(String(error));
+      const { message } = asError(error);
       this.#condition = { ...this.#condition, problem: `cannot run configuration ${number}: ${message}` };
       log('error', `cannot run configuration ${number}, keeping ${this.#condition.number}: ${message}`);
     } finally {

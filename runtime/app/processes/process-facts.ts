@@ -3,6 +3,7 @@
 import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import type { GeneratorHost } from '../../../core/events/groups/generator-places.ts';
+import { hasCode } from '../../../core/kit/errors.ts';
 import { readVersion } from '../../ensemble/admin/server-version.ts';
 
 export const PROCESSES_PATH = '/threadkeeper/processes';
@@ -43,7 +44,7 @@ export function hasEnded({ pid, pidSpace: space }: Pick<ProcessFacts, 'pid' | 'p
     process.kill(pid, 0);
     return false;
   } catch (error) {
-    return error instanceof Error && 'code' in error && error.code === 'ESRCH';
+    return hasCode(error, 'ESRCH');
   }
 }
 

@@ -5,6 +5,7 @@ import { type CloudEvent, EventFormatError } from '../../../core/events/envelope
 import type { RecordJson } from '../../../core/events/envelope/record-json.ts';
 import { RequestError } from '../../../core/events/results/reply.ts';
 import type { FollowPosition } from '../../../core/hooks/followed-topic.ts';
+import { isError } from '../../../core/kit/errors.ts';
 import { OwnerError } from '../../events/shared/owner-errors.ts';
 import { PublishRefusedError } from '../../events/shared/publish-refused-error.ts';
 
@@ -75,7 +76,7 @@ export async function outcomeOf<Value>(act: () => Value | Promise<Value>): Promi
 }
 
 export function failureOf(error: unknown): Failure {
-  if (!(error instanceof Error)) return { name: 'Error', message: String(error) };
+  if (!isError(error)) return { name: 'Error', message: String(error) };
   return { ...error, cause: undefined, name: error.name, message: error.message };
 }
 

@@ -8,6 +8,7 @@
 
 import { connect, isIP, type Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
+import { asError } from '../../../core/kit/errors.ts';
 import { formatServer, type ServerAddress } from './connect-string.ts';
 import type { HostAddresses } from './host-addresses.ts';
 import type { OpenTransport, Transport, TransportListener } from './transport.ts';
@@ -61,7 +62,7 @@ export class SocketTransport implements Transport {
       }
       this.#end(new Error(failures.join('; ')));
     } catch (error) {
-      this.#end(error instanceof Error ? error : new Error(String(error)));
+      this.#end(asError(error));
     }
   }
 

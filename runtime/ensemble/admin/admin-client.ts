@@ -4,6 +4,7 @@
  */
 
 import net from 'node:net';
+import { isError } from '../../../core/kit/errors.ts';
 import { ADMIN_LINE_MAX, type AdminReply, parseAdminReply } from './admin-protocol.ts';
 import { type AdminSocket, isRunning, listensOn, listSockets, mayMean, type ProcessName } from './admin-sockets.ts';
 import { LineSplitter } from './line-splitter.ts';
@@ -136,8 +137,7 @@ export class AdminClient {
       const chunk = await this.#chunks.next();
       return chunk.done === true ? null : chunk.value;
     } catch (error) {
-      if (error instanceof Error && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE'))
-        return null;
+      if (isError(error) && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE')) return null;
       throw error;
     }
   }

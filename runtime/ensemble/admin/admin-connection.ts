@@ -7,6 +7,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { hasCode, isError, messageOf } from '../../../core/kit/errors.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { ADMIN_LINE_MAX, ADMIN_REQUESTS_MAX, type AdminReply, parseAdminRequest } from './admin-protocol.ts';
 import type { AdminRequests } from './admin-requests.ts';
@@ -49,7 +50,9 @@ class AdminConnection<Host> {
     try {
       for (const line of this.#lines.push(chunk)) this.#start(line);
     } catch (error) {
-      const problem = error instanceof TypeError ? 'the line is not valid UTF-8' : messageOf(error);
+      const problem = hasCode(error, 'ERR_ENCODING_INVALID_ENCODED_DATA')
+        ? 'the line is not valid UTF-8'
+        : shortMessageOf(error);
       this.#write({ id: null, ok: false, error: problem, ...codeOf(error) });
       this.#socket.end();
       this.#disconnected.abort(error);
@@ -74,7 +77,7 @@ class AdminConnection<Host> {
         throw new Error(`too many requests at once, at most ${ADMIN_REQUESTS_MAX}`);
       void this.#answer(id, request, params);
     } catch (error) {
-      this.#write({ id, ok: false, error: messageOf(error) });
+      this.#write({ id, ok: false, error: shortMessageOf(error) });
     }
   }
 
@@ -87,7 +90,7 @@ class AdminConnection<Host> {
       if (answer.type === 'stream') await this.#stream(id, answer.pieces);
       this.#write({ id, ok: true, result: answer.type === 'value' ? ((await answer.value) ?? null) : null });
     } catch (error) {
-      this.#write({ id, ok: false, error: messageOf(error), ...codeOf(error) });
+      this.#write({ id, ok: false, error: shortMessageOf(error), ...codeOf(error) });
     } finally {
       this.#running -= 1;
     }
@@ -128,10 +131,10 @@ class AdminConnection<Host> {
   }
 }
 
-function messageOf(error: unknown): string {
-  return (error instanceof Error ? error.message : String(error)).slice(0, 10_000);
+function shortMessageOf(error: unknown): string {
+  return messageOf(error).slice(0, 10_000);
 }
 
 function codeOf(error: unknown): { readonly code?: string } {
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? { code: error.code } : {};
+  return isError(error) && 'code' in error && typeof error.code === 'string' ? { code: error.code } : {};
 }

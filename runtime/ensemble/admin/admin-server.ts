@@ -5,6 +5,7 @@
 
 import { chmodSync } from 'node:fs';
 import net from 'node:net';
+import { hasCode } from '../../../core/kit/errors.ts';
 import { listen } from '../net/sockets.ts';
 import type { GetBackend } from './admin-connection.ts';
 import { ADMIN_CONNECTIONS_MAX, type AdminReply } from './admin-protocol.ts';
@@ -59,7 +60,7 @@ async function listenOnFreeName(server: net.Server, address: ProcessAddress): Pr
       await listen(server, { path, exclusive: true });
       return path;
     } catch (error) {
-      const isTaken = error instanceof Error && 'code' in error && error.code === 'EADDRINUSE';
+      const isTaken = hasCode(error, 'EADDRINUSE');
       if (!isTaken || serial === SERIAL_MAX) throw error;
       server.removeAllListeners('error').removeAllListeners('listening');
     }

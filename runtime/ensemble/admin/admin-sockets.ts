@@ -14,6 +14,7 @@ import { existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, realpathSy
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from '../../../core/kit/crc32.ts';
+import { hasCode } from '../../../core/kit/errors.ts';
 import { userName } from '../../kit/user-name.ts';
 
 /**
@@ -71,7 +72,7 @@ export function removeSocket(path: string): void {
     unlinkSync(path);
   } catch (error) {
     // Another process may have removed it first.
-    if (!(error instanceof Error && 'code' in error && error.code === 'ENOENT')) throw error;
+    if (!hasCode(error, 'ENOENT')) throw error;
   }
 }
 
@@ -169,6 +170,6 @@ function isAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {
-    return !(error instanceof Error && 'code' in error && error.code === 'ESRCH');
+    return !hasCode(error, 'ESRCH');
   }
 }

@@ -16,7 +16,7 @@ import type {
 } from '../../../core/ensemble/history/past-records.ts';
 import { DiffTooLargeError } from '../../../core/ensemble/history/range-diff.ts';
 import { invariant, unreachable } from '../../../core/kit/assert.ts';
-import { CompactedError, EnsembleError } from '../../../core/kit/errors.ts';
+import { CompactedError, EnsembleError, isError } from '../../../core/kit/errors.ts';
 import { toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { isStorageError, systemCodeOf } from '../storage/errors.ts';
@@ -111,7 +111,7 @@ function refusalOf(error: unknown): HistoryAnswer {
   if (error instanceof DiffTooLargeError) return { type: 'refused', code: 'BAD_ARGUMENTS', detail: error.message };
   // The disk or a file is at fault. The message names the file for the operator.
   if (isStorageError(error) || systemCodeOf(error) !== 'UNKNOWN') {
-    return { type: 'refused', code: 'SYSTEM_ERROR', detail: error instanceof Error ? error.message : null };
+    return { type: 'refused', code: 'SYSTEM_ERROR', detail: isError(error) ? error.message : null };
   }
   throw error;
 }

@@ -13,6 +13,7 @@ import { Replica, type ReplicaOptions } from '../../../core/ensemble/server/repl
 import type { RoleReport } from '../../../core/ensemble/zab/effects.ts';
 import { quorumSize } from '../../../core/ensemble/zab/quorum.ts';
 import { unreachable } from '../../../core/kit/assert.ts';
+import { asError } from '../../../core/kit/errors.ts';
 import type { PeerId, SessionId } from '../../../core/kit/ids.ts';
 import { ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
 import type { Link } from '../../kit/bus/message-bus.ts';
@@ -442,6 +443,6 @@ export class ReplicaHost {
     if (this.#isClosed) return;
     this.#isClosed = true;
     clearInterval(this.#ticker);
-    this.#options.onFatal(error instanceof Error ? error : new Error(String(error)));
+    this.#options.onFatal(asError(error));
   }
 }

@@ -1,6 +1,7 @@
 /** The supervisor's handle of a thread that runs a replica: messages, control calls, and why it ended. */
 
 import type { MessagePort, Worker } from 'node:worker_threads';
+import { hasCode } from '../../../core/kit/errors.ts';
 import type { ControlLink } from '../../kit/bus/control.ts';
 import { makeControlPorts } from '../../kit/bus/control-ports.ts';
 import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
@@ -99,7 +100,7 @@ export class ReplicaWorker {
       if (thread !== null) this.#detach();
       return thread;
     } catch (error) {
-      if (!(error instanceof Error && 'code' in error && error.code === 'CONTROL_DOWN')) throw error;
+      if (!hasCode(error, 'CONTROL_DOWN')) throw error;
       return await exited;
     } finally {
       clearTimeout(grace);

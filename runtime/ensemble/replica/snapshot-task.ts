@@ -5,6 +5,7 @@
 
 import type { DataTree } from '../../../core/ensemble/tree/data-tree.ts';
 import { SnapshotWriter } from '../../../core/ensemble/tree/snapshot-writer.ts';
+import { asError } from '../../../core/kit/errors.ts';
 import type { SnapshotSink } from '../storage/replica-storage.ts';
 
 const SLICE_BYTES = 256 * 1024;
@@ -30,7 +31,7 @@ export class SnapshotTask {
       }
       this.#sink.commit(this.#onDone);
     } catch (error) {
-      this.#onDone(error instanceof Error ? error : new Error(String(error)));
+      this.#onDone(asError(error));
     }
     return false;
   }

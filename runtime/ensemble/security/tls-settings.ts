@@ -6,7 +6,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
-import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
+import { ConfigError, type ConfigProblem, messageOf } from '../../../core/kit/errors.ts';
 import { hasCertificate, type KeyFile, readKeyFile } from './key-file.ts';
 import { type SecurityConfig, TLS_PROTOCOLS, type TlsClientAuth } from './security-config.ts';
 
@@ -184,10 +184,6 @@ function tested(setting: FileSetting, path: string, context: Context): Context {
     const expected = 'a key, its certificate and, where it has one, its password';
     throw problem(setting, path, { expected, found: message === OLD_CIPHER ? `${message}: ${advice}` : message });
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function problem(

@@ -10,6 +10,7 @@
 
 import fs from 'node:fs';
 import { isLogHeader, LOG_HEADER_SIZE } from '../../../core/ensemble/jute/log-header.ts';
+import { isSystemError } from '../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../core/kit/ids.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { type DirectoryLock, type LockOptions, lockDirectory } from './directory-lock.ts';
@@ -53,7 +54,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     return openChecked(options);
   } catch (cause) {
     // The checks cannot foresee every failure, such as read-only mounts and full disks.
-    if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
+    if (!isSystemError(cause)) throw cause;
     throw new DataDirectoryError(options.path, `it cannot be used (${cause.message})`, { cause });
   }
 }

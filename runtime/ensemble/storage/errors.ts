@@ -2,6 +2,8 @@
  * The errors of a replica's disk. They reach the user, so each names the file and the cause, and has a stable `code`.
  */
 
+import { isError } from '../../../core/kit/errors.ts';
+
 export class StorageError extends Error {
   static readonly code: string = 'STORAGE';
   readonly code: string;
@@ -151,7 +153,7 @@ const CODES: ReadonlySet<unknown> = new Set(
 
 /** Whether this is one of the errors above. Also works for errors from other threads, which have lost their class. */
 export function isStorageError(error: unknown): error is Error {
-  return error instanceof Error && 'code' in error && CODES.has(error.code);
+  return isError(error) && 'code' in error && CODES.has(error.code);
 }
 
 /** Whether the error means that acknowledged writes can no longer be read from the disk. */

@@ -11,6 +11,7 @@ import { describeMismatch } from '../../../core/ensemble/server/digest-check.ts'
 import { DataTree } from '../../../core/ensemble/tree/data-tree.ts';
 import { SnapshotWriter } from '../../../core/ensemble/tree/snapshot-writer.ts';
 import type { TreeOptions } from '../../../core/ensemble/tree/tree-state.ts';
+import { isError } from '../../../core/kit/errors.ts';
 import { EPOCH_ZERO, type Epoch, epochOf, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
 import { preciseMs } from '../../kit/clock.ts';
 import { describeError, type Log } from '../../kit/logger.ts';
@@ -283,7 +284,7 @@ class FileStorage implements ReplicaStorage {
       purge(this.#fileSystem, this.#history, { keep: this.#settings.autopurgeSnapRetainCount, isSound });
     } catch (error) {
       // The snapshot itself is fine. The next purge removes what is left.
-      if (!(error instanceof Error && ('syscall' in error || error instanceof StorageError))) throw error;
+      if (!(isError(error) && ('syscall' in error || error instanceof StorageError))) throw error;
     }
   }
 

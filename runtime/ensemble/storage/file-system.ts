@@ -12,6 +12,7 @@
 
 import fs from 'node:fs';
 import { dirname } from 'node:path';
+import { asError, hasCode } from '../../../core/kit/errors.ts';
 import { preciseMs } from '../../kit/clock.ts';
 import { systemCodeOf } from './errors.ts';
 
@@ -134,7 +135,7 @@ export const nodeFileSystem: FileSystem = {
     try {
       return fs.readdirSync(path);
     } catch (error) {
-      if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return [];
+      if (hasCode(error, 'ENOENT')) return [];
       throw error;
     }
   },
@@ -256,7 +257,7 @@ function datasyncInline(fd: number, callback: SyncCallback): void {
   try {
     fs.fdatasyncSync(fd);
   } catch (error) {
-    failure = error instanceof Error ? error : new Error(String(error));
+    failure = asError(error);
   }
   syncMode.record(preciseMs() - startedMs);
   queueMicrotask(() => callback(failure));

@@ -9,6 +9,7 @@
  */
 
 import { constants, gunzipSync, gzipSync } from 'node:zlib';
+import { messageOf } from '../../../core/kit/errors.ts';
 import { type Compression, SNAPSHOT_MAGIC } from './file-names.ts';
 import { decodeBlock, encodeBlock, SnappyError } from './snappy-block.ts';
 
@@ -88,7 +89,7 @@ export class SnapshotDecompressor {
     try {
       return gunzipSync(Buffer.concat(this.#pending));
     } catch (cause) {
-      throw new CompressionError(cause instanceof Error ? cause.message : String(cause), { cause });
+      throw new CompressionError(messageOf(cause), { cause });
     }
   }
 

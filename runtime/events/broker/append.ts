@@ -8,6 +8,7 @@
 import type { RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
+import { asError } from '../../../core/kit/errors.ts';
 import { RefusedBatchError } from '../storage/segments/errors.ts';
 import { findHome, type PartitionLookup } from './homes.ts';
 import type { PartitionHome } from './partition-home.ts';
@@ -71,7 +72,7 @@ function appendTo(
 }
 
 function refused({ partition, log }: PartitionHome, error: unknown): PartitionAnswer {
-  const failure = error instanceof Error ? error : new Error(String(error));
+  const failure = asError(error);
   if (failure instanceof RefusedBatchError) {
     const { errorCode, recordIndexes } = failure;
     const recordErrors = recordIndexes.map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: failure.message }));

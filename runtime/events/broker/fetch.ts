@@ -11,6 +11,7 @@ import type { RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import { encodeMarker } from '../../../core/events/records/transaction-marker.ts';
+import { isSystemError } from '../../../core/kit/errors.ts';
 import type { MaybeBorrowing } from '../shared/api-handlers.ts';
 import type { ReadResult } from '../storage/partition/partition-log.ts';
 import { EpochFencedError } from '../storage/segments/errors.ts';
@@ -163,7 +164,7 @@ function unlessUnreadable(read: () => ReadResult): ReadResult | null {
   try {
     return read();
   } catch (error) {
-    if (error instanceof EpochFencedError || (error instanceof Error && 'syscall' in error)) return null;
+    if (error instanceof EpochFencedError || isSystemError(error)) return null;
     throw error;
   }
 }

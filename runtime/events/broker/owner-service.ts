@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { decodeRequestHeader } from '../../../core/events/kafka/frames.ts';
 import type { Loss } from '../../../core/events/records/loss.ts';
+import { asError, isError } from '../../../core/kit/errors.ts';
 import { Fifo } from '../../../core/kit/fifo.ts';
 import { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
@@ -147,7 +148,7 @@ export class OwnerService {
 
   /** Handles a bug or a failing disk by closing the link, so that the partitions move to another owner. */
   #fail(error: unknown): void {
-    this.#options.warn(`the owner of partitions has failed: ${error instanceof Error ? error.stack : String(error)}`);
+    this.#options.warn(`the owner of partitions has failed: ${isError(error) ? error.stack : String(error)}`);
     this.#link.close();
   }
 
@@ -268,7 +269,7 @@ export class OwnerService {
 
   #refuse(id: number, error: unknown): void {
     if (this.#isClosed) return;
-    const failure = error instanceof Error ? error : new Error(String(error));
+    const failure = asError(error);
     const writer = this.#link.beginFrame();
     writer.writeByte(LinkFrame.failed);
     writer.writeInt(id);

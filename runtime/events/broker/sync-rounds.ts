@@ -4,6 +4,7 @@
  * together, and separate answers would each wake up the thread that waits for them.
  */
 
+import { asError } from '../../../core/kit/errors.ts';
 import type { PartitionLog } from '../storage/partition/partition-log.ts';
 import type { Journal, JournaledPartition, Piece } from './journal.ts';
 
@@ -101,8 +102,4 @@ function syncOne(partition: SyncedPartition, waiting: readonly OnSynced[]): Prom
 function answerAll(partition: SyncedPartition, waiting: readonly OnSynced[], failure: Error | null): void {
   if (failure === null) partition.onSynced();
   for (const answer of waiting) answer(failure);
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }

@@ -13,6 +13,7 @@ import { combinePlaces, type GroupPosition } from '../../../core/events/groups/o
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 import type { CopiedFrom } from '../../../core/events/topics/copied-from.ts';
+import { hasCode, isError } from '../../../core/kit/errors.ts';
 import type { FetchResponse } from '../../../plugins/propagators/kafka/client.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
 import { decompressForeign, FOREIGN_BYTES_MAX } from '../storage/records/batch-compression.ts';
@@ -63,7 +64,7 @@ export async function loadKafkaClient(): Promise<KafkaClient> {
   try {
     return await import('../../../plugins/propagators/kafka/client.ts');
   } catch (error) {
-    const isMissing = error instanceof Error && 'code' in error && error.code === 'ERR_MODULE_NOT_FOUND';
+    const isMissing = hasCode(error, 'ERR_MODULE_NOT_FOUND');
     if (!isMissing) throw error;
     const version = Number.parseInt(process.versions.node, 10) < 22 ? 1 : 2;
     throw new Error(`the package @platformatic/kafka is missing: npm install @platformatic/kafka@${version}`, {
@@ -472,7 +473,7 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
 /** The client wraps Kafka's error in lists of its own. */
 function isTooLarge(error: unknown): boolean {
   if (error instanceof AggregateError) return error.errors.some(isTooLarge);
-  return error instanceof Error && 'apiId' in error && error.apiId === 'MESSAGE_TOO_LARGE';
+  return isError(error) && 'apiId' in error && error.apiId === 'MESSAGE_TOO_LARGE';
 }
 
 async function firstOf(pieces: AsyncIterable<readonly RecordAtOffset[]>): Promise<readonly RecordAtOffset[]> {

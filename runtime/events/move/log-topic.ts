@@ -4,6 +4,7 @@ import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 import { checkName, offsetPath } from '../../../core/events/topics/names.ts';
+import { messageOf } from '../../../core/kit/errors.ts';
 import { readPiece } from '../topics/consume/topic-reader.ts';
 import type { EventLog } from '../topics/event-log.ts';
 import type { TopicIntake } from '../topics/produce/topic-intake.ts';
@@ -111,7 +112,7 @@ export class LogTarget extends LogTopic implements MoveTarget {
     try {
       checkName('group', group);
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return messageOf(error);
     }
     if (await this.hasMembers(group)) return HAS_MEMBERS;
     await this.#log.continueAt(topic, group, positions);

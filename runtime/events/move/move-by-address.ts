@@ -4,6 +4,7 @@ import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { parseCopied } from '../../../core/events/topics/copied-from.ts';
 import { copiedPath, OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import type { NamedSettings } from '../../../core/events/topics/topic-settings.ts';
+import { isError } from '../../../core/kit/errors.ts';
 import type { EventLog } from '../topics/event-log.ts';
 import { type KafkaAddress, parseKafkaAddress } from './kafka-address.ts';
 import { KafkaSource, KafkaTarget, loadKafkaClient } from './kafka-topic.ts';
@@ -78,14 +79,14 @@ async function stateTopicsOf({ groups }: MoveReport, { znodes }: EventLog): Prom
 
 /** Kafka's client says how often it has tried; why it failed is in the last of its errors. */
 export function withCause(error: unknown, { options }: KafkaAddress): unknown {
-  const isOfClient = error instanceof Error && 'code' in error && String(error.code).startsWith('PLT_KFK_');
+  const isOfClient = isError(error) && 'code' in error && String(error.code).startsWith('PLT_KFK_');
   if (!isOfClient) return error;
   return new Error(`Kafka at ${options.brokers.join(', ')}: ${causeIn(error).message}`, { cause: error });
 }
 
 function causeIn(error: Error): Error {
   const inner: unknown = error instanceof AggregateError ? error.errors.at(-1) : error.cause;
-  return inner instanceof Error ? causeIn(inner) : error;
+  return isError(inner) ? causeIn(inner) : error;
 }
 
 export async function routeToKafka({ topic, address, log }: RouteOptions): Promise<Route> {

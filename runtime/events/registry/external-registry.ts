@@ -2,7 +2,7 @@
 
 import { RegistryError } from '../../../core/events/registry/registry-error.ts';
 import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
-import { messageOf } from '../../../core/kit/errors.ts';
+import { isError, messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from './registry-api.ts';
@@ -35,7 +35,7 @@ export function externalApi(address: string, signal: AbortSignal): RegistryApi {
       const response = await fetch(base + path, { ...request, signal: until, redirect: 'error' });
       return { status: response.status, json: await jsonIn(response) };
     }).catch((error: unknown) => {
-      const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
+      const cause = isError(error) && error.cause !== undefined ? error.cause : error;
       throw new Error(
         `the schema registry at ${base} cannot be reached: ${messageOf(cause) || propertiesOf(cause).code}`,
       );

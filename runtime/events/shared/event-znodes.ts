@@ -4,6 +4,7 @@
  */
 
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
+import { hasCode } from '../../../core/kit/errors.ts';
 import { retry } from '../../kit/retry.ts';
 import type { Seams } from './seams.ts';
 import { commitOnce, parentsOf, type Znodes, type ZnodeValue } from './znodes.ts';
@@ -97,7 +98,7 @@ export class EventZnodes {
       await this.#patiently(() => this.#znodes.commit([{ type: 'delete', path, version: found.version }])).catch(
         (error: unknown) => {
           // A child was added meanwhile.
-          if (!(error instanceof Error && 'code' in error && error.code === 'NOT_EMPTY')) throw error;
+          if (!hasCode(error, 'NOT_EMPTY')) throw error;
         },
       );
     }

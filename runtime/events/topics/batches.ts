@@ -9,6 +9,7 @@ import { EventBatchWriter } from '../../../core/events/records/event-batch-write
 import { eventIn, type RecordOrigin, rawRecordIn } from '../../../core/events/records/event-reader.ts';
 import { type RecordView, recordsIn } from '../../../core/events/records/record-view.ts';
 import { readMarker } from '../../../core/events/records/transaction-marker.ts';
+import { messageOf } from '../../../core/kit/errors.ts';
 import { decompress } from '../storage/records/batch-compression.ts';
 
 /** An event in the log, decoded on demand. */
@@ -227,7 +228,7 @@ export function eventFault(event: CloudEvent): string | null {
     eventBytes(event);
     return null;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return messageOf(error);
   }
 }
 

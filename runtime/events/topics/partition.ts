@@ -17,6 +17,7 @@ import { OffsetRanges } from '../../../core/events/records/offset-ranges.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
+import { asError } from '../../../core/kit/errors.ts';
 import { isRetryable } from '../../kit/retry.ts';
 import type { EraseRequest } from '../broker/broker.ts';
 import type { ExtentReport, VisibleExtent } from '../broker/extent-news.ts';
@@ -551,7 +552,7 @@ export class Partition {
 
   /** Nothing of the batch is in the log. */
   #tellRefused(batch: WriteBatch<ProduceItem>, error: unknown): void {
-    const failure = error instanceof Error ? error : new Error(String(error));
+    const failure = asError(error);
     if (this.#queue.refused(batch)) for (const item of batch.items) item.reject(failure);
   }
 

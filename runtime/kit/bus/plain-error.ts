@@ -3,6 +3,8 @@
  * more than the message. The class itself is lost, so distinguish errors by `code`.
  */
 
+import { isError } from '../../../core/kit/errors.ts';
+
 export interface PlainError {
   readonly name: string;
   readonly message: string;
@@ -17,7 +19,7 @@ const CAUSES_MAX = 4;
 
 /** Accepts any thrown value. */
 export function toPlainError(thrown: unknown, depth = 0): PlainError {
-  if (!(thrown instanceof Error)) {
+  if (!isError(thrown)) {
     return { name: 'Error', message: `threw ${String(thrown)}`, stack: null, fields: {}, cause: null };
   }
   const fields: Record<string, string | number | boolean | null> = {};

@@ -9,7 +9,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { AwsClient } from 'aws4fetch';
-import { messageOf } from '../../../../core/kit/errors.ts';
+import { isError, messageOf } from '../../../../core/kit/errors.ts';
 import type { BackupCredentials } from '../../../ensemble/replica/ensemble-config.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -203,7 +203,7 @@ export class Bucket implements Location {
     this.traffic.sentBytes += body?.length ?? 0;
     const received = await this.#exchange(signed, body).catch((error) => {
       this.#signal?.throwIfAborted();
-      const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+      const cause = isError(error) && isError(error.cause) ? error.cause : error;
       throw new UnreachableError(
         `${this.name} cannot be reached at ${this.#url}: ${hide(messageOf(cause), credentials)}`,
       );

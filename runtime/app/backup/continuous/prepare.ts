@@ -10,7 +10,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { messageOf } from '../../../../core/kit/errors.ts';
+import { isSystemError, messageOf } from '../../../../core/kit/errors.ts';
 import type { BackupSettings, EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { checkDataDirectory } from '../../../ensemble/storage/data-directory.ts';
 import { lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
@@ -70,7 +70,7 @@ async function withLocation<Result>(
     return await use(await openLocation({ ...settings, env, signal }));
   } catch (cause) {
     signal?.throwIfAborted();
-    if (!(cause instanceof BackupError) && !(cause instanceof Error && 'syscall' in cause)) throw cause;
+    if (!(cause instanceof BackupError) && !isSystemError(cause)) throw cause;
     const advice =
       cause instanceof DamagedObjectError
         ? ': restore an earlier moment with threadkeeper restore --at TIME, unless you still have the old data directory: then start on that, with a new location'

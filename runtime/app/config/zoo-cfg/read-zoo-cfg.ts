@@ -6,6 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Report, readSetting } from '../../../../core/kit/config-problems.ts';
+import { isError } from '../../../../core/kit/errors.ts';
 import type { Fields } from '../../../../core/kit/fields.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
@@ -252,6 +253,6 @@ function takePassword(file: ZooFile, cwd: string, put: Put): void {
   try {
     put('tlsKeyPassword', decodeText(readFileSync(path)).split(/\r\n?|\n/)[0] ?? '', entry);
   } catch (error) {
-    file.complain('ssl.keyStore.passwordPath', 'a file with a password', error instanceof Error ? error.message : '');
+    file.complain('ssl.keyStore.passwordPath', 'a file with a password', isError(error) ? error.message : '');
   }
 }

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import { shorten } from '../../../../core/kit/config-problems.ts';
-import type { ConfigProblem } from '../../../../core/kit/errors.ts';
+import { type ConfigProblem, isSystemError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { decodeProperties, PropertySyntaxError, parseProperties } from './java-properties.ts';
 import { isServerProperty, plainKey, ruleOf } from './key-rules.ts';
@@ -133,7 +133,7 @@ export class ZooFile {
       }
     } catch (error) {
       const isSyntax = error instanceof PropertySyntaxError;
-      if (!isSyntax && !(error instanceof Error && 'syscall' in error)) throw error;
+      if (!isSyntax && !isSystemError(error)) throw error;
       const origin = isSyntax ? `${path}:${error.line}` : path;
       const expected = 'a zoo.cfg: lines of key=value';
       this.findings.problems.push({ origin, key: '(whole file)', expected, found: error.message });

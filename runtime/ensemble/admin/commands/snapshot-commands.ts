@@ -10,6 +10,7 @@ import { digestId, equalSecrets } from '../../../../core/ensemble/auth/hash.ts';
 import { Permission } from '../../../../core/ensemble/jute/acl.ts';
 import type { Identity } from '../../../../core/ensemble/jute/quorum.ts';
 import { isAllowed } from '../../../../core/ensemble/server/access/authorize.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatZxid, type Zxid } from '../../../../core/kit/zxid.ts';
 import { type AuthSettings, hash } from '../../security/auth-policy.ts';
 import { listFiles } from '../../storage/file-names.ts';
@@ -47,7 +48,7 @@ async function takeSnapshot(view: ReplicaView, { query, authorization }: Command
     return query.get('streaming') === 'false' ? { members: {}, headers } : { members: {}, headers, content };
   } catch (error) {
     lastTakenMs.delete(view.replica);
-    return failed(500, `Failed to take a snapshot: ${error instanceof Error ? error.message : String(error)}`);
+    return failed(500, `Failed to take a snapshot: ${messageOf(error)}`);
   }
 }
 

@@ -8,6 +8,7 @@ import { createReadStream } from 'node:fs';
 import http from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { listen } from '../../net/sockets.ts';
 import type { Page, PageRequest } from './pages.ts';
 
@@ -80,7 +81,7 @@ async function serve(request: http.IncomingMessage, response: http.ServerRespons
   } catch (error) {
     // The client has gone, or part of the answer is already sent: it is too late for an error page.
     if (response.headersSent || response.destroyed) response.destroy();
-    else refuse(response, 500, error instanceof Error ? error.message : String(error));
+    else refuse(response, 500, messageOf(error));
   }
 }
 

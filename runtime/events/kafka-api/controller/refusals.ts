@@ -2,6 +2,7 @@
 
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { TopicInUseError } from '../../topics/admin/topic-deletion.ts';
 
 export interface Refusal {
@@ -12,7 +13,7 @@ export interface Refusal {
 export const GRANTED: Refusal = Object.freeze({ errorCode: KafkaErrorCode.none, errorMessage: null });
 
 export function refusalOf(error: unknown): Refusal {
-  const errorMessage = error instanceof Error ? error.message : String(error);
+  const errorMessage = messageOf(error);
   return { errorCode: codeOf(error), errorMessage };
 }
 
@@ -55,6 +56,6 @@ export function checkTopicName(name: string): void {
   try {
     checkName('topic', name);
   } catch (error) {
-    throw new KafkaError(KafkaErrorCode.invalidTopic, error instanceof Error ? error.message : String(error));
+    throw new KafkaError(KafkaErrorCode.invalidTopic, messageOf(error));
   }
 }

@@ -20,6 +20,7 @@ import { packRecords, unpackRecords } from '../../../../core/events/envelope/car
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import { isError } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
@@ -334,7 +335,7 @@ function withAddonHint(message: string): string {
 }
 
 function describe(error: unknown, { memoryMiB }: HandlerOrigin): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   if ('code' in error && error.code === 'ERR_WORKER_OUT_OF_MEMORY')
     return `used more than ${memoryMiB} MiB; its thread was ended`;
   const [, exitCode] = /^worker exited with code: (-?\d+)$/.exec(error.message) ?? [];

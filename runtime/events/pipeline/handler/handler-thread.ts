@@ -15,6 +15,7 @@ import {
 } from '../../../../core/events/envelope/carried-record.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { CauseLog, logPluginErrors } from '../../shared/pipeline-log.ts';
@@ -105,7 +106,7 @@ export default async function run({ origin, port, memory }: HandlerTask): Promis
     const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
     serve(loaded, { origin, enter, port, outbox, table: new SharedTable(memory) });
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
+    const message = messageOf(error);
     // Node.js never retries a module that it could not read. A new thread can.
     if (isOutOfDescriptors(message)) process.exit(EXIT_OUT_OF_DESCRIPTORS);
     outbox.send({ type: 'not loaded', error: message });

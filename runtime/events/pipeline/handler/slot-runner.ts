@@ -14,6 +14,7 @@ import { failureOf } from '../../../../core/events/results/failure.ts';
 import { type HandlingLimits, NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { asError } from '../../../../core/kit/errors.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { type StartTimer, systemTimer } from '../../shared/seams.ts';
 import type { HandlerRunner, RunnerLoad, RunSource } from './handler-runner.ts';
@@ -342,7 +343,7 @@ export class SlotRunner implements HandlerRunner {
       thread?.post(message);
       return null;
     } catch (error) {
-      return error instanceof Error ? error : new Error(String(error));
+      return asError(error);
     }
   }
 

@@ -10,7 +10,7 @@ import { REGISTRY_CODES, RegistryError } from '../../../../core/events/registry/
 import { fieldsOf } from '../../../../core/events/registry/registry-input.ts';
 import { EMPTY_REGISTRY, type SchemaSource } from '../../../../core/events/registry/registry-state.ts';
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
-import { ConfigError, type ConfigProblem, messageOf } from '../../../../core/kit/errors.ts';
+import { ConfigError, type ConfigProblem, isError, messageOf } from '../../../../core/kit/errors.ts';
 import { parseJsonConfig } from '../../../../core/kit/json-text.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
 import { externalApi } from '../../registry/external-registry.ts';
@@ -67,7 +67,7 @@ export async function openSchemas(options: SchemasOptions): Promise<ReadonlyMap<
     try {
       opened.set(topic, onlyFor(config.types, await openSchema({ topic, config, given, registers }, services)));
     } catch (error) {
-      if (!(error instanceof RegistryError) && !(isExternal(config) && error instanceof Error)) throw error;
+      if (!(error instanceof RegistryError) && !(isExternal(config) && isError(error))) throw error;
       const isIncompatible = error instanceof RegistryError && error.status === 409;
       if (isIncompatible) report('schema', `a change that is ${config.compatibility} compatible`, error.message);
       else report(isExternal(config) ? 'from' : 'schema', 'a registry that accepts the request', error.message);

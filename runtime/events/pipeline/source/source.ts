@@ -23,7 +23,7 @@ import {
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Generator, HealthReport, PluginLog } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
-import { PluginError } from '../../../../core/kit/errors.ts';
+import { messageOf, PluginError } from '../../../../core/kit/errors.ts';
 import { isRetryable } from '../../../kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
@@ -236,7 +236,7 @@ export class Source {
         if (acceptable.length === events.length) throw error;
         return await this.#publishForSender(acceptable, refused);
       }
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       seams.log.warn(`${events.length} events were refused: ${reason}`);
       refused(reason);
     }

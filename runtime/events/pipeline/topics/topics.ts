@@ -14,6 +14,7 @@ import {
 } from '../../../../core/events/envelope/envelope.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { Topic } from './topic.ts';
@@ -146,7 +147,7 @@ export class Topics {
         if (!topic.canPrepare) later.push({ topic, event });
       }
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return messageOf(error);
     }
     const publishes: TopicEvents[] = [];
     for (const [topic, events] of byTopic) {

@@ -30,6 +30,7 @@ import { jumpMarker, jumpsIn } from '../../../../core/events/records/offset-jump
 import type { OffsetRange } from '../../../../core/events/records/offset-ranges.ts';
 import { encodeMarker, type TransactionMarker } from '../../../../core/events/records/transaction-marker.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
+import { isError } from '../../../../core/kit/errors.ts';
 import { StorageError } from '../../../ensemble/storage/errors.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import { compressBatch, decompress } from '../records/batch-compression.ts';
@@ -659,7 +660,7 @@ export class PartitionLog {
       this.#place.files.checkFence();
       if (!this.isFailed) restSegment({ files: this.#place.files, segment, producers: this.#producers });
     } catch (error) {
-      if (!(error instanceof StorageError) && !(error instanceof Error && 'code' in error)) throw error;
+      if (!(error instanceof StorageError) && !(isError(error) && 'code' in error)) throw error;
     }
     segment.close();
     this.#syncedEnd.close();

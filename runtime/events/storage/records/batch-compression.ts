@@ -20,6 +20,7 @@ import {
   writeBatchHeader,
 } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { UNPACKED_BYTES_MAX } from '../../../../core/events/records/record-view.ts';
+import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { decodeBlock, encodeBlock } from '../../../ensemble/storage/snappy-block.ts';
 import { packLz4, unpackLz4 } from './lz4-frames.ts';
 import { TOO_LARGE, tooLarge } from './unpacked-bytes.ts';
@@ -78,8 +79,8 @@ export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffe
     return records;
   } catch (error) {
     unpackedBytes += bytesMax;
-    const isTooLarge = error instanceof Error && 'code' in error && error.code === TOO_LARGE;
-    const reason = `its records do not unpack, ${codec}: ${error instanceof Error ? error.message : error}`;
+    const isTooLarge = hasCode(error, TOO_LARGE);
+    const reason = `its records do not unpack, ${codec}: ${messageOf(error)}`;
     throw isTooLarge ? new OversizedBatchError(reason) : new CorruptBatchError(reason);
   }
 }

@@ -15,6 +15,7 @@ import {
 } from '../../../../core/events/log/version-1/batch-header.ts';
 import { BatchFormatError } from '../../../../core/events/log/version-1/byte-reader.ts';
 import { type EventRecord, readRecords } from '../../../../core/events/log/version-1/records.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { decodeBlock } from '../../../ensemble/storage/snappy-block.ts';
 
 const SIZE_BYTES = 4;
@@ -43,7 +44,7 @@ function unpack(packed: Buffer, size: number, compression: 'gzip' | 'snappy'): B
     throw new BatchFormatError(`a body unpacks to ${body.length} bytes and claims ${size}`);
   } catch (error) {
     if (error instanceof BatchFormatError) throw error;
-    throw new BatchFormatError(`${compression}: ${error instanceof Error ? error.message : String(error)}`);
+    throw new BatchFormatError(`${compression}: ${messageOf(error)}`);
   }
 }
 

@@ -14,6 +14,7 @@
  */
 
 import { encodeOwner, type PartitionOwner, parseOwner } from '../../../../core/events/topics/partition-owner.ts';
+import { asError } from '../../../../core/kit/errors.ts';
 import { planOwners } from '../../../../core/kit/placement/partition-owners.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
@@ -296,7 +297,7 @@ export class OwnerPlacement {
       await partition.openAt(to);
       if (stoppedFor !== null) log.info(`${topic}/${index} is open again`);
     } catch (error) {
-      const failure = error instanceof Error ? error : new Error(String(error));
+      const failure = asError(error);
       // The link's end brings the next round by itself.
       if (failure instanceof OwnerGoneError) return;
       const what = `${topic}/${index} cannot be opened: ${failure.message}`;

@@ -5,6 +5,7 @@
 
 import type { ProducerStamp } from '../../../../core/events/batch-bytes/batch-buffer.ts';
 import type { TopicPartition } from '../../../../core/events/topics/outcome.ts';
+import { asError } from '../../../../core/kit/errors.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import type { OpenTransaction } from '../../broker/link-frames.ts';
@@ -86,7 +87,7 @@ export class Transactions {
     onOver: (failure: Error | null) => void,
   ): Promise<PreparedPart> {
     const slot = await this.#slots.take().catch((error: unknown) => {
-      onOver(error instanceof Error ? error : new Error(String(error)));
+      onOver(asError(error));
       throw error;
     });
     const written = await writePieces(slot, pieces);
