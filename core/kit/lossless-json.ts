@@ -26,7 +26,9 @@ function isPlain(value: unknown, depth: number): boolean {
   if (value === null) return true;
   const prototype = Object.getPrototypeOf(value);
   if (depth === 0 || (prototype !== Object.prototype && prototype !== Array.prototype)) return false;
-  return (Array.isArray(value) ? value : Object.values(value)).every((part) => isPlain(part, depth - 1));
+  if (Array.isArray(value)) return value.every((part) => isPlain(part, depth - 1));
+  for (const name in value) if (!isPlain(value[name as keyof object], depth - 1)) return false;
+  return true;
 }
 
 function lostIn(value: unknown): string | null {

@@ -82,7 +82,7 @@ export function defineWorkflow<Topic extends TopicRef = string, Options = undefi
     input: typed?.schema,
     reply: typed?.reply,
     // The handler passes the output of this topic's schema, so the cast is safe.
-    run: (event, context) => definition.run(event as EventOf<Topic>, { ...context, options: given }),
+    run: (event, context) => definition.run(event as EventOf<Topic>, { options: given, ...context }),
   });
   return defineHandler<Options>({
     name,

@@ -223,7 +223,7 @@ export class Run {
   startTask(step: StoredStep, setting: TaskSetting): void {
     const ref = this.#nextToken;
     (step.undo ?? step).task = ref;
-    this.#tasks.set(taskNameOf(step), { ...setting, data: { step: idOf(step), ref } });
+    this.#tasks.set(taskNameOf(step), { data: { step: idOf(step), ref }, ...setting });
     this.#changedBytes += sizeOf(setting.request?.event.data);
     this.save(step);
   }

@@ -4,32 +4,42 @@
  *     L<JSON name><JSON value><key>                the keys with a value
  *     A<JSON name><key>              <value>       the keys with any value
  *     C<JSON name><JSON value>       <count>
+ *
+ * A busy key changes its labels far more often than anybody lists them. So changes gather in memory until a read or `flush`.
  */
 
 import { type KeyRange, namesIn, type OrderedStore } from '../store/ordered-store.ts';
 import type { LabelFilter, Labels } from './labels.ts';
 
 const { stringify: json } = JSON;
+const CHANGED_MAX = 1024;
 
 export class LabelIndex {
   readonly #store: OrderedStore;
+  /** By key: the labels that the store has, and the current ones. */
+  readonly #changed = new Map<string, { readonly before: string; readonly after: string }>();
 
   constructor(store: OrderedStore) {
     this.#store = store;
   }
 
-  update(key: string, before: Labels | undefined, after: Labels | undefined): void {
+  /** The labels are JSON, or empty. */
+  update(key: string, before: string, after: string): void {
     if (before === after) return;
-    for (const [name, value] of Object.entries(before ?? {})) {
-      if (after?.[name] !== value) this.#set(key, name, value, -1);
-      if (!Object.hasOwn(after ?? {}, name)) this.#store.set(`A${json(name)}${key}`, null);
-    }
-    for (const [name, value] of Object.entries(after ?? {}))
-      if (before?.[name] !== value) this.#set(key, name, value, 1);
+    this.#changed.set(key, { before: this.#changed.get(key)?.before ?? before, after });
+    if (this.#changed.size > CHANGED_MAX) this.flush();
+  }
+
+  flush(): void {
+    if (this.#changed.size === 0) return;
+    for (const [key, { before, after }] of this.#changed)
+      this.#write(key, JSON.parse(before || '{}'), JSON.parse(after || '{}'));
+    this.#changed.clear();
   }
 
   /** The keys in a range that have the rarest of these labels. `matches` checks the others. */
   candidates(where: LabelFilter, range: KeyRange): string[] {
+    this.flush();
     const [rarest] = Object.entries(where)
       .map(([name, value]) =>
         value === true
@@ -48,15 +58,25 @@ export class LabelIndex {
   }
 
   labelOf(key: string, name: string): string | null {
+    this.flush();
     return this.#store.get(`A${json(name)}${key}`);
   }
 
   /** How many keys have each value, for the first `limit` values. */
   counts(name: string, limit: number): Map<string, number> {
+    this.flush();
     const values = namesIn(this.#store, `C${json(name)}`, { from: '"', before: '#', limit }).map((one): string =>
       JSON.parse(one),
     );
     return new Map(values.map((value) => [value, this.#countOf(name, value)]));
+  }
+
+  #write(key: string, before: Labels, after: Labels): void {
+    for (const [name, value] of Object.entries(before)) {
+      if (after[name] !== value) this.#set(key, name, value, -1);
+      if (!Object.hasOwn(after, name)) this.#store.set(`A${json(name)}${key}`, null);
+    }
+    for (const [name, value] of Object.entries(after)) if (before[name] !== value) this.#set(key, name, value, 1);
   }
 
   #countOf(name: string, value: string): number {

@@ -6,6 +6,7 @@
  */
 
 import { clone } from '../../kit/clone.ts';
+import { merged } from '../../kit/merged.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
@@ -63,9 +64,9 @@ export function checkResult(
     warn('function', `entries hold JSON, so ${name} is not stored: it is a function`),
   );
   if (entries?.bytes) checkKeyLength(delivery.key ?? '');
-  const result = entries === undefined ? effects : { ...effects, entries };
+  const result = entries === undefined ? effects : { entries, ...effects };
   const labels = declaredIn(given, 'labels', key, warn);
-  const labelled = labels === undefined ? key.record : { ...key.record, labels: parseLabels(labels) };
+  const labelled = labels === undefined ? key.record : merged(key.record, { labels: parseLabels(labels) });
   const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new NonRetryableError('the handler sets a timer, but has no onTimer');

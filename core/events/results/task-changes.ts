@@ -13,6 +13,7 @@ import {
   written,
 } from '../../kit/fields.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
+import { merged } from '../../kit/merged.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { RETRY_SETTINGS } from '../../kit/retry.ts';
 import type { StandardIssue } from '../../kit/standard-schema.ts';
@@ -78,7 +79,7 @@ export function taskChangesOf(
     if (!isRecord(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     const { progress, ...rest } = setting;
     const parsed = parseSetting(at, from === 'setState' ? rest : setting);
-    if (progress === undefined) return { name, task: { ...parsed, ...identify(name, rest.request) } };
+    if (progress === undefined) return { name, task: merged(parsed, identify(name, rest.request)) };
     const sent = rest.request !== undefined && { request: read(SENT_REQUEST, rest.request, `${at}.request`) };
     const task = { ...parsed, ...sent, ...identify(name, undefined) };
     return { name, task, imported: parseProgress(`${at}.progress`, progress) };
@@ -100,7 +101,7 @@ function parseSetting(
     );
   const options =
     request === undefined ? read(OPTIONS, { timeoutMs, retry, limiter }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
-  return { ...options, data: taskValueText(data, `${at}.data`, DATA_MAX) };
+  return { data: taskValueText(data, `${at}.data`, DATA_MAX), ...options };
 }
 
 function parseProgress(at: string, progress: unknown): NonNullable<TaskChange['imported']> {

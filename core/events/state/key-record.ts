@@ -11,6 +11,7 @@
 
 import { isoTime } from '../../kit/iso-time.ts';
 import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
+import { merged } from '../../kit/merged.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
@@ -66,6 +67,7 @@ export function parseKeyRecord(text: string | null): KeyRecord {
     JSON.parse(text);
   const record = { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
   if (labels !== undefined) Object.assign(record, { labels });
+  if (timers.length === 0) return record;
   const setBy = timers.flatMap(([name, at]) =>
     typeof at === 'number' ? [] : [[name, setterOf(at[1], at[2])] as const],
   );
@@ -96,11 +98,10 @@ export function dueMsOf(text: string | null): number | null {
   return text === null || text[1] === 'n' ? null : Number(text.slice(1, text.indexOf(',')));
 }
 
-export function labelsOf(text: string | null): Labels | undefined {
-  const [end = '', length] = /(?<=\}),(\d+)\]$/.exec(text?.slice(-10) ?? '') ?? [];
-  return text === null || length === undefined
-    ? undefined
-    : JSON.parse(text.slice(-end.length - Number(length), -end.length));
+/** The JSON of the record's labels; empty if it has none. */
+export function labelsTextOf(text: string | null): string {
+  const end = text === null ? null : /\},(\d+)\]$/.exec(text.slice(-10));
+  return text === null || end === null ? '' : text.slice(1 - end[0].length - Number(end[1]), 1 - end[0].length);
 }
 
 /** @param cause  identifies the call @throws TypeError that names an invalid timer */
@@ -131,7 +132,7 @@ export function withChange(
     call ??= cause?.();
     if (call !== undefined) setBy.set(name, setterOf(call, lineage));
   }
-  return setBy.size === 0 ? { ...record, state: kept, timers, dead } : { ...record, state: kept, timers, dead, setBy };
+  return setBy.size === 0 ? { ...record, state: kept, timers, dead } : merged(record, { state: kept, timers, dead, setBy });
 }
 
 /** The timer has fired, or was given up. @param how  `dead`: a redrive may set it again */

@@ -22,9 +22,9 @@ import { LabelIndex } from '../labels/label-index.ts';
 import { type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
 import { type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
 import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
-import { isTaskNote, taskIn } from '../tasks/task-record.ts';
+import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
 import { BacklogIndex } from './backlog-index.ts';
-import { dueMsOf, keyRecordText, labelsOf, parseKeyRecord } from './key-record.ts';
+import { dueMsOf, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import {
   AS_DELAYED,
@@ -35,6 +35,7 @@ import {
   keyInNoteName,
   NEVER,
   type Note,
+  type NoteChange,
   type StoreRecord,
   timelineGroupOf,
   type WaitingEntry,
@@ -110,6 +111,12 @@ export class KeyStore {
     this.tasks = new TaskIndex(store, (partition) => this.#countsOf(partition));
     this.backlog = new BacklogIndex(store, (key) => this.#listTimer(this.#home(key)));
     this.counts = counts;
+  }
+
+  /** Gives the store what the indexes have gathered in memory. Call it before each save. */
+  flush(): void {
+    this.labels.flush();
+    this.tasks.flush();
   }
 
   // Keys
@@ -269,6 +276,10 @@ export class KeyStore {
     return { partition, name, text: value.slice(second + 1), expiresMs };
   }
 
+  task(ref: string): StoredTask | null {
+    return this.tasks.recent(ref) ?? taskIn(this.note(ref));
+  }
+
   notes(range: KeyRange): Note[] {
     return namesIn(this.#store, 'n', range).flatMap((name) => this.note(name) ?? []);
   }
@@ -333,13 +344,15 @@ export class KeyStore {
   }
 
   #relabel(key: string, home: StoredKey | null, next: StoredKey | null): void {
-    const [before, after] = [labelsOf(home?.text ?? null), labelsOf(next?.text ?? null)];
+    const [before, after] = [labelsTextOf(home?.text ?? null), labelsTextOf(next?.text ?? null)];
     this.labels.update(key, before, after);
-    if (home !== null && before !== undefined) this.#countLabels(home, before, -1);
-    if (next !== null && after !== undefined) this.#countLabels(next, after, 1);
+    if (home !== null && before !== '') this.#countLabels(home, before, -1);
+    if (next !== null && after !== '') this.#countLabels(next, after, 1);
   }
 
-  #countLabels({ partition }: StoredKey, labels: Labels, sign: 1 | -1): void {
+  #countLabels({ partition }: StoredKey, text: string, sign: 1 | -1): void {
+    if (!text.includes(PROBLEM_LABEL) && !text.includes('failed')) return;
+    const labels: Labels = JSON.parse(text);
     const counts = this.#countsOf(partition);
     if (labels[PROBLEM_LABEL] !== undefined) counts.problems = (counts.problems ?? 0) + sign;
     if (labels.status === 'failed') counts.failed = (counts.failed ?? 0) + sign;
@@ -380,7 +393,8 @@ export class KeyStore {
     this.backlog[sign > 0 ? 'add' : 'remove'](entry);
   }
 
-  #applyNote({ partition, name, text, expiresMs }: Extract<StoreRecord, { type: 'note' }>): void {
+  #applyNote(note: NoteChange): void {
+    const { partition, name, text, expiresMs } = note;
     const value = text === null ? null : `${partition} ${expiresMs} ${text}`;
     if (value === null || !this.#store.add(`n${name}`, value)) {
       const before = this.noteHead(name);
@@ -391,13 +405,14 @@ export class KeyStore {
     }
     this.#countsOf(partition);
     if (text === null) return;
-    if (expiresMs === NEVER) this.#countLasting({ partition, name, text }, 1);
+    if (expiresMs === NEVER) this.#countLasting(note, 1);
     else this.#addExpiry(partition, expiresMs, name);
   }
 
-  #countLasting({ partition, name, text }: Omit<Note, 'expiresMs'>, sign: 1 | -1): void {
+  #countLasting(note: NoteChange, sign: 1 | -1): void {
+    const { partition, name, text } = note;
     this.#countsOf(partition).bytes += sign * keyBytes(name, text);
-    const task = isTaskNote(name) ? taskIn({ partition, name, text }) : null;
+    const task = isTaskNote(name) ? (this.tasks.recent(name) ?? taskIn(note)) : null;
     if (task !== null) this.tasks[sign > 0 ? 'add' : 'remove'](task);
     else if (!name.startsWith('e/')) return;
     const at = `E${keyInNoteName(name)}`;

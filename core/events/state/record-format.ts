@@ -93,7 +93,9 @@ export function keyNoteRange(
 
 /** Null unless it is the name of such a note, or of one of its pieces. */
 export function keyInNoteName(name: string): string | null {
-  return JSON.parse(KEY_IN_NAME.exec(name)?.[1] ?? 'null');
+  const json = KEY_IN_NAME.exec(name)?.[1];
+  if (json === undefined) return null;
+  return json.includes('\\') ? JSON.parse(json) : json.slice(1, -1);
 }
 
 /** The name of a timeline note ends in a stamp of this length. */

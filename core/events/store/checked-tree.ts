@@ -38,6 +38,8 @@ interface Page {
   readonly sums: (number | null)[];
   /** Its memory when it was last read or saved. */
   bytes: number;
+  /** Where its last entry was inserted; -1 if that is unknown. */
+  insertedAt: number;
 }
 
 /** Of the store alone: a release that does not know it rebuilds the store from the topic. */
@@ -122,6 +124,8 @@ export class CheckedTree {
   #changedValues = new Map<string, string>();
   #records: RecordChanges = new Map();
   #nextId: number;
+  /** No save has a record from this id on. */
+  #firstUnsavedId: number;
   #rootId: number;
   #rootSum: number | null;
 
@@ -129,7 +133,7 @@ export class CheckedTree {
     this.#read = read;
     this.#pages = new StoreCache(cache, (_id, page) => page.bytes);
     this.#values = new StoreCache(cache, entryBytes);
-    this.#nextId = head.nextId;
+    this.#nextId = this.#firstUnsavedId = head.nextId;
     this.#rootId = head.root?.[0] ?? this.#addPage(true, [], [], []);
     this.#rootSum = head.root?.[1] ?? null;
     this.changedBytes = 0;
@@ -185,6 +189,7 @@ export class CheckedTree {
     this.#rootSum ??= this.#savePage(this.#rootId);
     const records = this.#records;
     records.set(HEAD, formatHead({ mark, root: [this.#rootId, this.#rootSum], nextId: this.#nextId }));
+    this.#firstUnsavedId = this.#nextId;
     this.#records = new Map();
     this.#changedValues = new Map();
     this.#changedPages.clear();
@@ -213,7 +218,9 @@ export class CheckedTree {
   }
 
   #checked(id: number, sum: number | null | undefined): string {
-    const text = this.#records.get(id) ?? this.#read(id);
+    const unsaved = this.#records.get(id);
+    if (unsaved != null) return unsaved;
+    const text = this.#read(id);
     if (text === undefined) throw new StoreDamageError(`record ${id} is missing`);
     if (checksum(text) !== sum) throw new StoreDamageError(`record ${id} fails its checksum`);
     return text;
@@ -224,7 +231,7 @@ export class CheckedTree {
     if (known !== undefined) return known;
     const text = this.#checked(id, sum);
     const [isLeaf, keys, refs, sums] = JSON.parse(text);
-    const page: Page = { isLeaf, keys, refs, sums, bytes: 0 };
+    const page: Page = { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1 };
     page.bytes = pageBytes(page, text);
     this.#pages.set(id, page);
     return page;
@@ -273,14 +280,19 @@ export class CheckedTree {
   }
 
   #addPage(isLeaf: boolean, keys: Page['keys'], refs: Page['refs'], sums: Page['sums']): number {
-    this.#changedPages.set(this.#nextId, { isLeaf, keys, refs, sums, bytes: 0 });
+    this.#changedPages.set(this.#nextId, { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1 });
     this.changedBytes += PAGE_BYTES;
     return this.#nextId++;
   }
 
   #dropPage(id: number): void {
     this.#changedPages.delete(id);
-    this.#records.set(id, null);
+    this.#dropRecord(id);
+  }
+
+  #dropRecord(id: number): void {
+    if (id >= this.#firstUnsavedId) this.#records.delete(id);
+    else this.#records.set(id, null);
   }
 
   /** Gives the key an entry that the next save fills. */
@@ -297,13 +309,17 @@ export class CheckedTree {
   }
 
   #split(path: readonly [Step, ...Step[]], added: string): void {
+    const [{ page: leaf, index }] = path;
+    // Most indexes grow at the end of a range. Halving would leave all their leaves half empty.
+    const isAppended = index === leaf.insertedAt + 1 && 2 * index > leaf.keys.length;
+    leaf.insertedAt = index;
     // Measuring the other keys would load each of them from memory.
-    if (path[0].page.keys.length <= LEAF_ENTRIES && added.length <= PAGE_KEY_CHARS / LEAF_ENTRIES) return;
+    if (leaf.keys.length <= LEAF_ENTRIES && added.length <= PAGE_KEY_CHARS / LEAF_ENTRIES) return;
     for (const [level, { id, page }] of path.entries()) {
       if (!isOverfull(page)) return;
-      const half = page.keys.length >> 1;
-      const lowest = page.keys[half] as string;
-      const upper = this.#addPage(page.isLeaf, page.keys.splice(half), page.refs.splice(half), page.sums.splice(half));
+      const cut = level === 0 && isAppended ? Math.min(index + 1, page.keys.length - 1) : page.keys.length >> 1;
+      const lowest = page.keys[cut] as string;
+      const upper = this.#addPage(page.isLeaf, page.keys.splice(cut), page.refs.splice(cut), page.sums.splice(cut));
       const parent = path[level + 1];
       if (parent === undefined) this.#rootId = this.#addPage(false, ['', lowest], [id, upper], [null, null]);
       else insertEntry(parent.page, parent.index + 1, lowest, upper);
@@ -330,7 +346,7 @@ export class CheckedTree {
   #dropValue(leaf: Page, index: number): void {
     const ref = leaf.refs[index];
     if (typeof ref !== 'number') return;
-    this.#records.set(ref, null);
+    this.#dropRecord(ref);
     this.changedBytes += ENTRY_BYTES;
   }
 

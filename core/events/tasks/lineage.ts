@@ -28,7 +28,13 @@ export function lineageOf({ offset, event }: Pick<Delivery, 'offset' | 'event'>,
   if (order === undefined) return common;
   // A producer cannot move its work to the front.
   const inherited = offset < 0 && event.redriveof === undefined ? event.taskorder : undefined;
-  return { ...common, taskorder: typeof inherited === 'string' ? inherited : order };
+  return { taskorder: typeof inherited === 'string' ? inherited : order, ...common };
+}
+
+export function withoutPriority(lineage: Lineage): Lineage {
+  if (lineage.priority === undefined) return lineage;
+  const { priority: _, ...rest } = lineage;
+  return rest;
 }
 
 /** @param given  the `trace` of a result. An invalid one is ignored, as on an event */

@@ -9,6 +9,8 @@
  *     O<partition>/<time><order><ref>     `outcome`: tasks that have ended
  *
  * If a task names a limiter, `:<limiter>` follows the partition in J and the key in Y.
+ *
+ * Most tasks end within milliseconds. So the newest ready tasks are kept in memory instead, until `flush`.
  */
 
 import { namesFrom, type OrderedStore } from '../store/ordered-store.ts';
@@ -37,6 +39,8 @@ const PREFIXES = { wake: 'B', outcome: 'O' } as const;
 const REF_AT = 2 * ORDER_DIGITS;
 /** A rank is a priority, and the orders of a lineage and of its task. */
 const RANK_DIGITS = 1 + REF_AT;
+/** Each search passes over all of them. */
+const RECENT_MAX = 256;
 
 export function readyEntryOf({ lineage, order, ref, key, home, limiter }: StoredTask): ReadyEntry {
   return {
@@ -67,19 +71,41 @@ export function timedEntryOf(task: StoredTask): { kind: TimedKind; at: string; d
 }
 
 export class TaskIndex {
-  readonly lanes: LaneIndex;
+  readonly #lanes: LaneIndex;
   readonly #store: OrderedStore;
   readonly #countsOf: (partition: number) => { tasks?: TaskCounts };
+  /** By ref: the ready tasks that have no entries yet. */
+  readonly #recent = new Map<string, { readonly task: StoredTask; readonly entry: ReadyEntry }>();
+  #recentMax = RECENT_MAX;
 
   constructor(store: OrderedStore, countsOf: (partition: number) => { tasks?: TaskCounts }) {
     this.#store = store;
     this.#countsOf = countsOf;
-    this.lanes = new LaneIndex(store, { entries: 'H', counts: 'D' });
+    this.#lanes = new LaneIndex(store, { entries: 'H', counts: 'D' });
+  }
+
+  /** Its readers follow each change, so from now on tasks get their entries at once. */
+  get lanes(): LaneIndex {
+    this.#recentMax = 0;
+    this.flush();
+    return this.#lanes;
+  }
+
+  /** Undefined for most tasks that wait: read their notes instead. */
+  recent(ref: string): StoredTask | undefined {
+    return this.#recent.get(ref)?.task;
+  }
+
+  flush(): void {
+    if (this.#recent.size === 0) return;
+    for (const { entry } of this.#recent.values()) this.#addEntries(entry);
+    this.#recent.clear();
   }
 
   /** The limiters that a partition's ready tasks name. */
   limitersIn(home: number): string[] {
     const limiters: string[] = [];
+    this.flush();
     for (;;) {
       const [name] = namesFrom(this.#store, `J${home}:`, limiters.length === 0 ? '' : `${limiters.at(-1)}0`);
       if (name === undefined) return limiters;
@@ -90,7 +116,10 @@ export class TaskIndex {
   /** A partition's first ready task from a position on. */
   firstReady(home: number, from: string, limiter: string | undefined): ReadyEntry | null {
     const [at] = this.#positions(`J${home}${limiterTag(limiter)}`, from, 1);
-    return at === undefined ? null : readyEntryAt({ at, home }, limiter);
+    return this.#firstOf(
+      at === undefined ? null : readyEntryAt({ at, home }, limiter),
+      (one) => one.home === home && one.limiter === limiter && one.at >= from,
+    );
   }
 
   firstInLane(lane: Lane, from: string, matches: (task: ReadyEntry) => boolean): ReadyEntry | null {
@@ -110,15 +139,17 @@ export class TaskIndex {
     isBusy: (ref: string) => boolean,
     isOwn: (home: number) => boolean,
   ): ReadyEntry | null {
+    const matches = (one: ReadyEntry): boolean =>
+      one.key === key && one.limiter === limiter && isOwn(one.home) && !isBusy(one.ref);
     const stem = `Y${JSON.stringify(key)}${limiterTag(limiter)}`;
     for (let [from, limit] = ['', 4]; ; limit = 128) {
       const positions = this.#positions(stem, from, limit);
       for (const at of positions) {
         const ref = at.slice(RANK_DIGITS);
         const home = isBusy(ref) ? null : Number(this.#store.get(`${stem}/${at}`));
-        if (home !== null && isOwn(home)) return { at, ref, key, home, limiter };
+        if (home !== null && isOwn(home)) return this.#firstOf({ at, ref, key, home, limiter }, matches);
       }
-      if (positions.length < limit) return null;
+      if (positions.length < limit) return this.#firstOf(null, matches);
       from = `${positions.at(-1)}\0`;
     }
   }
@@ -145,7 +176,7 @@ export class TaskIndex {
 
   /** The task's backoff is over. This needs no commit: after a rebuild it happens again. */
   wake(task: StoredTask): void {
-    this.#setReady(task, String(task.home));
+    if (!task.request) this.#addEntries(readyEntryOf(task));
     this.#setTimed(task, null);
   }
 
@@ -153,28 +184,42 @@ export class TaskIndex {
     this.#count(task, 1);
     if (task.request && isOpen(task)) this.#store.set(`Q${task.id}`, task.ref);
     if (timedEntryOf(task) !== null) this.#setTimed(task, '');
-    else if (task.status === 'ready') this.#setReady(task, String(task.home));
+    else if (task.status === 'ready' && !task.request) this.#recent.set(task.ref, { task, entry: readyEntryOf(task) });
+    if (this.#recent.size > this.#recentMax) this.flush();
   }
 
   remove(task: StoredTask): void {
     this.#count(task, -1);
+    if (this.#recent.delete(task.ref)) return;
     // After a seek, the request that replaces it has the same id.
     if (task.request && this.refOfRequest(task.id) === task.ref) this.#store.set(`Q${task.id}`, null);
     this.#setTimed(task, null);
-    if (task.status === 'ready') this.#setReady(task, null);
+    if (task.status === 'ready' && !task.request) this.#removeEntries(readyEntryOf(task));
   }
 
-  #setReady(task: StoredTask, value: string | null): void {
-    if (task.request !== undefined) return;
-    const ready = readyEntryOf(task);
-    const { at, home } = ready;
-    const tag = limiterTag(task.limiter);
-    if (this.#store.get(`J${home}${tag}/${at}`) === value) return;
-    const lane = laneOf(ready);
-    this.lanes[value === null ? 'remove' : 'add']({ ...lane, at, home });
-    this.lanes.count(lane, home, value === null ? -1 : 1);
-    this.#store.set(`J${home}${tag}/${at}`, value);
-    this.#store.set(`Y${JSON.stringify(task.key)}${tag}/${at}`, value);
+  /** The earliest of a stored task and the recent tasks that match. */
+  #firstOf(stored: ReadyEntry | null, matches: (recent: ReadyEntry) => boolean): ReadyEntry | null {
+    let first = stored;
+    for (const { entry } of this.#recent.values())
+      if (matches(entry) && (first === null || entry.at < first.at)) first = entry;
+    return first;
+  }
+
+  #addEntries(ready: ReadyEntry): void {
+    const { byHome, byKey, inLane } = entriesOf(ready);
+    if (!this.#store.add(byHome, String(ready.home))) return;
+    this.#store.add(byKey, String(ready.home));
+    this.#lanes.add(inLane);
+    this.#lanes.count(inLane, ready.home, 1);
+  }
+
+  #removeEntries(ready: ReadyEntry): void {
+    const { byHome, byKey, inLane } = entriesOf(ready);
+    if (this.#store.get(byHome) === null) return;
+    this.#store.set(byHome, null);
+    this.#store.set(byKey, null);
+    this.#lanes.remove(inLane);
+    this.#lanes.count(inLane, ready.home, -1);
   }
 
   #setTimed(task: StoredTask, value: '' | null): void {
@@ -198,4 +243,10 @@ export class TaskIndex {
     const names = this.#store.keys({ from: `${stem}/${from}`, before: `${stem}0`, limit });
     return names.map((name) => name.slice(stem.length + 1));
   }
+}
+
+function entriesOf(ready: ReadyEntry) {
+  const { at, home, key, limiter } = ready;
+  const rest = `${limiterTag(limiter)}/${at}`;
+  return { byHome: `J${home}${rest}`, byKey: `Y${JSON.stringify(key)}${rest}`, inLane: { at, home, ...laneOf(ready) } };
 }

@@ -110,8 +110,8 @@ export type TaskEnd =
   | { readonly type: 'failed' | 'cancelled'; readonly error: PlainError };
 
 /** What `onTask` is called for. */
-export interface EndedTask {
-  readonly task: StoredTask;
+export interface EndedTask<Task = Pick<StoredTask, 'id' | 'name' | 'key' | 'attempt' | 'data' | 'isUncertain'>> {
+  readonly task: Task;
   readonly end: TaskEnd;
 }
 
@@ -149,14 +149,22 @@ export function namesIn(ref: string): { readonly key: string; readonly name: str
   return { key: JSON.parse(key), name: JSON.parse(name) };
 }
 
-export function taskText({ ref: _ref, home: _home, key: _key, name: _name, data, ...fields }: StoredTask): string {
-  return `${JSON.stringify(fields)}\n${data}`;
+export function taskText(task: StoredTask): string {
+  const fields = { ...task, ref: undefined, home: undefined, key: undefined, name: undefined, data: undefined };
+  return `${JSON.stringify(fields)}\n${task.data}`;
 }
 
-export function taskIn(
-  note: { readonly partition: number; readonly name: string; readonly text: string | null } | null,
-): StoredTask | null {
+interface TaskNote {
+  readonly partition: number;
+  readonly name: string;
+  readonly text: string | null;
+  /** On a record that this process has made, so that it need not parse it again. */
+  readonly task?: StoredTask;
+}
+
+export function taskIn(note: TaskNote | null): StoredTask | null {
   if (note === null || note.text === null) return null;
+  if (note.task !== undefined) return note.task;
   const { partition: home, name: ref, text } = note;
   const newline = text.indexOf('\n');
   return Object.assign(JSON.parse(text.slice(0, newline)), namesIn(ref), { ref, home, data: text.slice(newline + 1) });

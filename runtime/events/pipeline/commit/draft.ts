@@ -35,6 +35,10 @@ export class Draft {
     else this.#others.push(record);
   }
 
+  changesNote(name: string): boolean {
+    return this.#notes.has(name);
+  }
+
   /** The note as the commits so far leave it. */
   noteOf(name: string): Note | null {
     const added = this.#notes.get(name);

@@ -12,7 +12,7 @@
  * event, and 29 bytes for a timer.
  */
 
-import { createHash } from 'node:crypto';
+import * as crypto from 'node:crypto';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import { emitIdOf, HASH_DIGITS, isEmitId, makeEmitId } from '../../../../core/events/envelope/emit-id.ts';
@@ -23,7 +23,9 @@ import { merged } from '../../../../core/kit/merged.ts';
 
 /** A short string that is the same for the same parts, and differs for all others. */
 export function deriveId(...parts: readonly unknown[]): string {
-  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, HASH_DIGITS);
+  const text = JSON.stringify(parts);
+  // `hash` is several times faster, and missing before Node.js 20.12.
+  return (crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text).digest('hex')).slice(0, HASH_DIGITS);
 }
 
 /** @param record  of the delivery's key, before the call */

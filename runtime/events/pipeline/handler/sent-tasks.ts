@@ -49,7 +49,7 @@ export class SentTasks {
     if (thread === null) return false;
     this.#calls.set(message.callId, { thread, isSuspect: isSuspect(message.task) });
     const { id, name, key, attempt, data, timeoutMs } = message.task;
-    thread.post({ ...message, task: { id, name, key, attempt, data, timeoutMs }, contexts: contextsOf?.(event()) });
+    thread.post({ contexts: contextsOf?.(event()), ...message, task: { id, name, key, attempt, data, timeoutMs } });
     return true;
   }
 

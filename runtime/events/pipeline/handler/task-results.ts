@@ -10,6 +10,7 @@ import { type EndedTask, valueIn } from '../../../../core/events/tasks/task-reco
 import { STAMPS_PER_MS } from '../../../../core/events/tenants/lane.ts';
 import type { Clock, Handling, TaskHandler } from '../../../../core/hooks/steps.ts';
 import type { TaskOutcome } from '../../../../core/hooks/tasks.ts';
+import { merged } from '../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { deriveId } from './causes.ts';
 
@@ -25,9 +26,9 @@ export function nextOrder(clock: Clock): string {
 
 export function outcomeOf({ task, end }: EndedTask): TaskOutcome {
   const { id, name, key, attempt, isUncertain = false } = task;
-  const common = { id, name, key, attempt, data: valueIn(task.data) };
-  if (end.type === 'done') return { ...common, result: valueIn(end.result) };
-  return { ...common, error: Object.assign(errorFrom(end.error), { isUncertain }) };
+  const data = valueIn(task.data);
+  if (end.type === 'done') return { id, name, key, attempt, data, result: valueIn(end.result) };
+  return { id, name, key, attempt, data, error: Object.assign(errorFrom(end.error), { isUncertain }) };
 }
 
 /** A handler may do without `onTask`, but not lose a failure that way. */
@@ -66,5 +67,5 @@ export function withTasks(
     throw new NonRetryableError('the handler starts a task, but has no runTask');
   return tasks.length === 0
     ? checked
-    : { ...checked, result: { ...checked.result, tasks, ...(events.length > 0 && { events }) } };
+    : { ...checked, result: merged(checked.result, events.length > 0 ? { tasks, events } : { tasks }) };
 }

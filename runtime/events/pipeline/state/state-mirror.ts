@@ -447,8 +447,9 @@ export class StateMirror {
     return this.#saving;
   }
 
-  #write(): Promise<void> {
-    return this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts } satisfies Saved));
+  async #write(): Promise<void> {
+    this.#records.flush();
+    await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts } satisfies Saved));
   }
 
   /** Waiting is better than working with a part of the state. */

@@ -115,7 +115,7 @@ export class TaskAttempts {
     if (verdict.end !== undefined) return this.conclude(stored, verdict);
     const started =
       isLeft || stored.crashes ? { process: load.process, load: load.id, atMs: Math.floor(wallMs) } : undefined;
-    const task = { ...stored, ...verdict.progress, started };
+    const task = started === stored.started ? stored : { ...stored, ...verdict.progress, started };
     this.hasSuspect = isSuspect(task);
     if (this.hasSuspect && this.size > 0) return;
     if (this.hasSuspect)

@@ -12,10 +12,10 @@ import {
   endIn,
   type StoredTask,
   taskEvent,
-  taskIn,
   taskOfEvent,
 } from '../../../../core/events/tasks/task-record.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
+import { merged } from '../../../../core/kit/merged.ts';
 import { type Commit, type CommitPart, lettersOf } from '../commit/commit.ts';
 import type { Draft } from '../commit/draft.ts';
 import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
@@ -30,7 +30,7 @@ const HELD_MAX = 1024;
 const HELD_CHARS_MAX = 32 << 20;
 const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
 
-interface Held extends EndedTask {
+interface Held extends EndedTask<StoredTask> {
   /** Null once it needs a commit of its own. */
   pending: PendingEvent | null;
   /** When it gets that, in elapsed time. */
@@ -76,7 +76,7 @@ export class TaskOutcomes implements CommitPart {
   /** Gives a ready task its outcome. Nothing changes that afterwards, unless it is lost before its commit. */
   end(ready: StoredTask, { progress, end }: Required<TaskVerdict>): void {
     const { clock } = this.#options;
-    const task = { ...ready, ...progress, dueMs: Math.floor(clock.now()) };
+    const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
     // After a crash it is committed first, because `onTask` may have been the cause.
     const pending = ready.started === undefined ? this.offer(task) : null;
     const held = { task, end, pending, commitAtMs: pending === null ? 0 : clock.elapsedMs() + HOLD_MS };
@@ -125,11 +125,11 @@ export class TaskOutcomes implements CommitPart {
     const { ref = '', id } = taskOfEvent(event) ?? {};
     if (this.#taking.has(ref)) return null;
     const held = this.#held.get(ref);
-    if (held !== undefined) return held.task.id === id ? { task: held.task, end: held.end } : null;
+    if (held !== undefined) return held.task.id === id ? endedOf(held.task, held.end) : null;
     const task = records.read(ref);
     const status = event.redriveof === undefined ? 'ended' : 'dead';
     if (task?.status !== status || task.id !== id || task.key !== key) return null;
-    const found = this.#found.get(outcome) ?? { task, end: endIn(records.valueOf(task)) };
+    const found = this.#found.get(outcome) ?? endedOf(task, endIn(records.valueOf(task)));
     this.#found = new WeakMap([[outcome, found]]);
     return found;
   }
@@ -141,7 +141,7 @@ export class TaskOutcomes implements CommitPart {
   addRecords(commit: Commit, draft: Draft): void {
     const { records } = this.#options;
     const taken = takenBy(commit);
-    const task = taken && taskIn(draft.noteOf(taken.ref));
+    const task = taken && records.read(taken.ref, draft);
     if (task === null || task.id !== taken?.id) return;
     const status = lettersOf(commit).length > 0 ? 'dead' : 'taken';
     const held = task.status === 'ready' ? this.#held.get(task.ref) : undefined;
@@ -172,6 +172,11 @@ export class TaskOutcomes implements CommitPart {
       this.#unsent.add(Object.assign(held, { pending: null, commitAtMs: clock.elapsedMs() + AGAIN_MS }));
     });
   }
+}
+
+/** It goes to the handler's thread, so it has only what `onTask` needs. */
+function endedOf({ id, name, key, attempt, data, isUncertain }: StoredTask, end: EndedTask['end']): EndedTask {
+  return { task: { id, name, key, attempt, data, isUncertain }, end };
 }
 
 function takenBy({ type, events: [first] }: Commit): ReturnType<typeof taskOfEvent> {

@@ -4,7 +4,7 @@
  */
 
 import { NEVER } from '../../../../core/events/state/record-format.ts';
-import { orderText } from '../../../../core/events/tasks/lineage.ts';
+import { orderText, withoutPriority } from '../../../../core/events/tasks/lineage.ts';
 import {
   type EndedTask,
   endText,
@@ -56,9 +56,10 @@ export class TaskRecords implements CommitPart {
     this.#commits = commits;
   }
 
-  /** The committed task. */
-  read(ref: string): StoredTask | null {
-    return taskIn(this.#intake.store.noteOf(ref));
+  /** The task as it is committed, or as a draft leaves it. */
+  read(ref: string, draft?: Draft): StoredTask | null {
+    if (draft?.changesNote(ref)) return taskIn(draft.noteOf(ref));
+    return this.#intake.store.mirror.read((records) => records.task(ref));
   }
 
   /** Its committed checkpoint or end; empty if it has none. */
@@ -84,8 +85,8 @@ export class TaskRecords implements CommitPart {
     let isApplied = false;
     const writer: RecordWriter = {
       countOf: () => write.count,
-      addRecords(_, draft) {
-        const task = isOurs() ? taskIn(draft.noteOf(ref)) : null;
+      addRecords: (_, draft) => {
+        const task = isOurs() ? this.read(ref, draft) : null;
         isApplied = task?.id === id && task.status === 'ready';
         if (task === null || !isApplied) return;
         draft.guards.add(partition);
@@ -127,8 +128,8 @@ export class TaskRecords implements CommitPart {
    * Ends a ready task. This happens once for each task, unless its key is erased.
    * @param status  `taken`: the same commit has the result of `onTask`, so nothing is stored
    */
-  end(stored: StoredTask, { task, end }: EndedTask, status: 'ended' | 'dead' | 'taken', draft: Draft): void {
-    const next = taskIn(draft.noteOf(nextRef(task.ref)));
+  end(stored: StoredTask, { task, end }: EndedTask<StoredTask>, status: 'ended' | 'dead' | 'taken', draft: Draft): void {
+    const next = this.read(nextRef(task.ref), draft);
     if (next?.status === 'blocked') this.update({ ...next, status: 'ready' }, {}, draft);
     this.streams.end(task, end.type, draft);
     if (status === 'taken') return this.take(stored, status, draft);
@@ -153,19 +154,19 @@ export class TaskRecords implements CommitPart {
     const lastRef =
       lastRefs.get(range.from) ??
       this.#intake.store.mirror.read((records) => records.noteNames({ ...range, limit: 1, reverse: true }))[0];
-    const last = lastRef === undefined ? null : taskIn(draft.noteOf(lastRef));
+    const last = lastRef === undefined ? null : this.read(lastRef, draft);
     const replaces = last !== null && isOpen(last);
     if (replaces && imported?.hasEnded)
       throw new RangeError(`another task ${name} has not ended, so this one cannot be imported`);
     if (replaces && !last.isAborted) put({ ...last, isAborted: true }, draft);
     if (task === null) return;
     const ref = lastRef === undefined ? range.from + orderText(0) : nextRef(lastRef);
-    const place = { ref, home: partition, key, name, load: this.#intake.loadOf(partition).id };
+    const load = this.#intake.loadOf(partition).id;
     this.#lastRefs.set(draft, lastRefs.set(range.from, ref));
     const dueMs = task.request && task.timeoutMs ? Math.ceil(task.request.sentMs + task.timeoutMs) : 0;
-    const { priority: _, ...unranked } = task.lineage;
-    const lineage = this.#intake.settings.fairness?.priorities ? task.lineage : unranked;
-    const added: StoredTask = { ...task, ...place, lineage, status: replaces ? 'blocked' : 'ready', attempt: 1, dueMs };
+    const lineage = this.#intake.settings.fairness?.priorities ? task.lineage : withoutPriority(task.lineage);
+    const status = replaces ? 'blocked' : 'ready';
+    const added: StoredTask = { ref, home: partition, key, name, load, status, attempt: 1, dueMs, ...task, lineage };
     if (imported === undefined) return put(added, draft);
     const { hasEnded, value, ...progress } = imported;
     // Its outcome follows the events that this topic has now. An open task may have run where it came from.
@@ -179,7 +180,8 @@ export class TaskRecords implements CommitPart {
 }
 
 function put(task: StoredTask, draft: Draft): void {
-  putNote(task, task.ref, taskText(task), draft);
+  const note = { type: 'note', partition: task.home, name: task.ref, text: taskText(task), expiresMs: NEVER, task } as const;
+  draft.add(note);
 }
 
 function putNote({ home: partition }: StoredTask, name: string, text: string | null, draft: Draft): void {

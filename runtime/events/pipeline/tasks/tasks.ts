@@ -16,7 +16,7 @@ import type { LimiterMember } from '../../../../core/events/scheduling/shared-li
 import { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import { afterAbort, isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
 import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
-import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import { keyInNoteName, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import {
   readyEntryOf,
   type TaskIndex,
@@ -26,7 +26,6 @@ import {
 import {
   type EndedTask,
   isTaskNote,
-  namesIn,
   type StoredTask,
   taskIn,
 } from '../../../../core/events/tasks/task-record.ts';
@@ -293,7 +292,7 @@ export class Tasks {
   #onRecord(record: StoreRecord): void {
     if (record.type !== 'note' || !isTaskNote(record.name) || !this.#isOwn(record.partition)) return;
     const task = taskIn(record);
-    this.queue.onChanged((task ?? namesIn(record.name)).key);
+    this.queue.onChanged(task?.key ?? keyInNoteName(record.name) ?? '');
     if (task?.status !== 'ready') this.outcomes.forget(record.name);
     this.attempts.onStored(record.name, task);
     this.#follow(task);
