@@ -220,7 +220,7 @@ export class Run {
   }
 
   /** Starts the task of a step, or of its undo once it has one. */
-  startTask(step: StoredStep, setting: TaskSetting): void {
+  startTask(step: StoredStep, setting: Omit<TaskSetting, 'data'>): void {
     const ref = this.#nextToken;
     (step.undo ?? step).task = ref;
     this.#tasks.set(taskNameOf(step), { data: { step: idOf(step), ref }, ...setting });

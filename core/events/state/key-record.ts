@@ -132,7 +132,9 @@ export function withChange(
     call ??= cause?.();
     if (call !== undefined) setBy.set(name, setterOf(call, lineage));
   }
-  return setBy.size === 0 ? { ...record, state: kept, timers, dead } : merged(record, { state: kept, timers, dead, setBy });
+  return setBy.size === 0
+    ? { ...record, state: kept, timers, dead }
+    : merged(record, { state: kept, timers, dead, setBy });
 }
 
 /** The timer has fired, or was given up. @param how  `dead`: a redrive may set it again */

@@ -25,7 +25,10 @@ import { merged } from '../../../../core/kit/merged.ts';
 export function deriveId(...parts: readonly unknown[]): string {
   const text = JSON.stringify(parts);
   // `hash` is several times faster, and missing before Node.js 20.12.
-  return (crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text).digest('hex')).slice(0, HASH_DIGITS);
+  return (crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text).digest('hex')).slice(
+    0,
+    HASH_DIGITS,
+  );
 }
 
 /** @param record  of the delivery's key, before the call */

@@ -128,7 +128,12 @@ export class TaskRecords implements CommitPart {
    * Ends a ready task. This happens once for each task, unless its key is erased.
    * @param status  `taken`: the same commit has the result of `onTask`, so nothing is stored
    */
-  end(stored: StoredTask, { task, end }: EndedTask<StoredTask>, status: 'ended' | 'dead' | 'taken', draft: Draft): void {
+  end(
+    stored: StoredTask,
+    { task, end }: EndedTask<StoredTask>,
+    status: 'ended' | 'dead' | 'taken',
+    draft: Draft,
+  ): void {
     const next = this.read(nextRef(task.ref), draft);
     if (next?.status === 'blocked') this.update({ ...next, status: 'ready' }, {}, draft);
     this.streams.end(task, end.type, draft);
@@ -180,7 +185,14 @@ export class TaskRecords implements CommitPart {
 }
 
 function put(task: StoredTask, draft: Draft): void {
-  const note = { type: 'note', partition: task.home, name: task.ref, text: taskText(task), expiresMs: NEVER, task } as const;
+  const note = {
+    type: 'note',
+    partition: task.home,
+    name: task.ref,
+    text: taskText(task),
+    expiresMs: NEVER,
+    task,
+  } as const;
   draft.add(note);
 }
 

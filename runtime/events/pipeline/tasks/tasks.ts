@@ -23,12 +23,7 @@ import {
   type TimedKind,
   timedEntryOf,
 } from '../../../../core/events/tasks/task-index.ts';
-import {
-  type EndedTask,
-  isTaskNote,
-  type StoredTask,
-  taskIn,
-} from '../../../../core/events/tasks/task-record.ts';
+import { type EndedTask, isTaskNote, type StoredTask, taskIn } from '../../../../core/events/tasks/task-record.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { CommitPart, Commits } from '../commit/commit.ts';
 import type { MainServices } from '../handler/main-calls.ts';
