@@ -1,6 +1,6 @@
 /**
  * Data directories with their stores of keys, after `kill -9`. Commits 7561a5d (format 6) and 79c8071 (format 7) wrote them with
- * support/upgraded-handlers.ts. Each has a file `runs.json`, with what `states` showed then.
+ * upgraded-handlers.ts. Each has a file `runs.json`, with what `states` showed then.
  *
  *     orders   runs that are done, failed, waiting, sleeping, retrying and undoing. In format 7, one is calling a child
  *     chat     tasks that have ended, or are retrying, running, waiting or asking. Only the topic has the key `unsaved`
@@ -18,7 +18,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unpackFixture } from '../support/unpack-fixture.ts';
-import { chatOf, jobsOf, ordersOf } from '../support/upgraded-handlers.ts';
+import { chatOf, jobsOf, ordersOf } from './upgraded-handlers.ts';
 
 const t = suite('faults/runs and tasks upgrade', { timeoutMs: 120_000 });
 const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293 };

@@ -8,9 +8,15 @@ import { assert, suite } from '../support/suite.ts';
 const t = suite('faults/tasks', { timeoutMs: 300_000 });
 
 t(
-  'through kills of a thread and the process, each task has one outcome, and entries and labels are exact',
+  'through a reload, and kills of a thread and the process, each task has one outcome, and entries and labels are exact',
   async () => {
-    const { faults } = await tasksRun({ over: 'log', seed: 1, events: 96, keys: 8, kills: { process: 1, handler: 1 } });
+    const { faults } = await tasksRun({
+      over: 'log',
+      seed: 1,
+      events: 96,
+      keys: 8,
+      kills: { process: 1, handler: 1, reload: 1 },
+    });
     assert.equal(faults, []);
   },
 );

@@ -12,7 +12,7 @@ t('through kills, deploys and cancels, each run is done or undone, and no commit
   assert.ok(counts.done > 0 && counts.undone > 0, JSON.stringify(counts));
 });
 
-t('an upload fans out to its children, 10 at a time, through a kill and two restarts', async () => {
+t('an upload fans out to its children, 10 at a time, through a kill and two deploys', async () => {
   assert.equal(await fanOutRun(120), []);
 });
 

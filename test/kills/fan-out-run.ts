@@ -1,4 +1,4 @@
-/** Runs fan-out.ts through two orderly restarts, as at a deploy, and a kill. Only the kill may repeat steps. */
+/** Runs fan-out.ts through a kill and two deploys of changed code. Only the kill may repeat steps. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { startThreadkeeper } from '../support/threadkeeper-process.ts';
 import { postUntilAnswered, untilCount } from './workflows-run.ts';
 
 const AT_ONCE = 10;
+const MODULE = new URL('./fan-out.js', import.meta.url).href;
 
 /** @returns the faults */
 export async function fanOutRun(children: number, brokers?: string): Promise<string[]> {
@@ -16,10 +17,10 @@ export async function fanOutRun(children: number, brokers?: string): Promise<str
   const generator = { use: 'http', options: { port, reply: true, replyTimeoutMs: 2000 } };
   const config = {
     ensemble: { clientPort: 0, replicas: 1, dataDir: 'data' },
-    plugins: [new URL('./fan-out.js', import.meta.url).href],
+    plugins: [MODULE],
     propagator: { use: brokers === undefined ? 'log' : 'kafka', options: { brokers, partitions: 3 } },
     pipelines: [
-      { name: 'uploads', topic: 'uploads', generator, handler: { use: 'upload', threads: 1 } },
+      { name: 'uploads', topic: 'uploads', generator, handler: { use: './upload.mjs', threads: 1 } },
       { name: 'chunks', topic: 'chunks', handler: { use: 'chunk', threads: 0 } },
     ],
   };
@@ -27,21 +28,30 @@ export async function fanOutRun(children: number, brokers?: string): Promise<str
   const ledger = () =>
     readFileSync(join(directory.path, 'ledger'), { encoding: 'utf8', flag: 'a+' }).split('\n').slice(0, -1);
   const starts = () => ledger().filter((line) => line.startsWith('+')).length;
-  const launch = () => startThreadkeeper(['threadkeeper.json'], { cwd: directory.path });
+  const launch = (quarter: number) => {
+    const code = `import { uploads } from '${MODULE}'; export default uploads[${Math.max(0, quarter - 1)}];`;
+    writeFileSync(join(directory.path, 'upload.mjs'), code);
+    const env = { CHILDREN_MAX: String(((quarter + 1.25) * children) / 4) };
+    return startThreadkeeper(['threadkeeper.json'], { cwd: directory.path, env });
+  };
   const stop = new AbortController();
-  let server = await launch();
+  let server = await launch(0);
   try {
     const data = Array.from({ length: children }, (_, n) => n);
     const answer = postUntilAnswered(port, { key: 'upload', type: 'uploaded', data }, stop.signal);
     for (const quarter of [1, 2, 3]) {
       await untilCount(starts, (quarter * children) / 4, () => server);
       await (quarter === 1 ? server.kill9() : server.signal('SIGTERM'));
-      server = await launch();
+      server = await launch(quarter);
     }
     await untilCount(starts, children, () => server);
     const { body } = await answer;
     const most = mostAtOnce(ledger());
+    const added = ledger()
+      .filter((line) => !/^[+-]/.test(line))
+      .join();
     return [
+      ...(added === 'scan,publish' ? [] : [`the deploys have added the steps [${added}]`]),
       ...(body.trim() === JSON.stringify(data) ? [] : [`the upload got ${body.slice(0, 300)}`]),
       ...(starts() <= children + AT_ONCE ? [] : [`${children} children ran ${starts()} steps`]),
       ...(most <= AT_ONCE ? [] : [`${most} children ran at once`]),

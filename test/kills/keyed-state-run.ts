@@ -38,7 +38,7 @@ interface Load {
 
 export interface KeyedStateOptions extends Workload {
   readonly over: 'log' | 'kafka';
-  readonly kills: Readonly<Record<Mishap, number>>;
+  readonly kills: Readonly<Record<Exclude<Mishap, 'reload'>, number>>;
   /** Called after each kill. */
   readonly onKill?: (kind: string, jobs: number) => void;
 }

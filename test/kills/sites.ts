@@ -3,7 +3,7 @@
  * partitions of Apache Kafka.
  */
 
-import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Kafka, logLevel } from 'kafkajs';
@@ -28,7 +28,7 @@ export const STUCK_MS = 90_000;
 const SOME_COMMITS_MS = 700;
 
 /** `restore` puts a backup beside a newer store. Over Kafka, the backup is a copy of the stopped broker and ensemble. */
-export type Mishap = KillKind | 'grow' | 'deleteStore' | 'flipBits' | 'restore';
+export type Mishap = KillKind | 'grow' | 'deleteStore' | 'flipBits' | 'restore' | 'reload';
 
 type Propagator = { readonly use: string; readonly options: Readonly<Record<string, unknown>> };
 
@@ -96,6 +96,15 @@ async function grow(broker: string): Promise<void> {
   }
 }
 
+/** Changes a setting of each handler, so that the reload replaces them. */
+async function reload(directory: string, process: { reload(): Promise<void> } | undefined): Promise<void> {
+  const file = join(directory, 'threadkeeper.json');
+  const config = JSON.parse(readFileSync(file, 'utf8'));
+  for (const { handler } of config.pipelines) if (handler) handler.timeoutMs = (handler.timeoutMs ?? 30_000) + 1;
+  writeFileSync(file, JSON.stringify(config));
+  await process?.reload();
+}
+
 /** @param reusesOffsets  whether the restored data first gets other commits, so that the topic reaches the store's offset again */
 async function restoreBesideNewerStore(
   service: KilledService,
@@ -132,6 +141,7 @@ export async function overLog(directory: string, { configAt }: Program): Promise
   const kill = async ({ kind, ...rest }: PlannedKill<Mishap>): Promise<void> => {
     // A topic refuses to grow while its pipelines are far behind.
     if (kind === 'grow') return service.until('growth', () => grow(`127.0.0.1:${kafkaPort}`).then(() => true));
+    if (kind === 'reload') return reload(directory, service);
     if (kind === 'restore') return restoreBesideNewerStore(service, directory, rest.draw < 0.5);
     if (kind !== 'deleteStore' && kind !== 'flipBits') return carryOut({ kind, ...rest }, service, directory);
     // A stop saves the store, so that there is something to lose.
@@ -208,6 +218,7 @@ export async function overKafka(directory: string, { configAt, names }: Program)
     await startAll();
     // The documented way: one process has all partitions while keys with pending timers move. The others return at the next kill.
     if (kind === 'grow') return stopAll().then(() => grow(kafka.address).then(() => start(name)));
+    if (kind === 'reload') return reload(directory, running.get(name));
     if (kind === 'deleteStore') return whileStopped(name, deleteStores);
     if (kind === 'flipBits') return whileStopped(name, (folder) => flipBitsInStores(folder, draw));
     if (kind === 'restore') {

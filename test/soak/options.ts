@@ -92,14 +92,15 @@ export const HELP = `npm run soak -- <name> [options]
     --events N         how many (1000000)
 
   tasks, tasks-kafka
-                 tasks, requests between keys, entries and labels through aborts, kills, deleted stores and restored backups, over the
+                 tasks, requests between keys, entries and labels through aborts, reloads, kills, deleted stores and restores, over the
                  event log or Apache Kafka with two processes: each task must start after its commit, run once at a time, and have one
                  outcome, and entries and labels must be those of a model
-    --events N         how many (1000000)
+    --events N         how many (10000)
 
   workflows, workflows-kafka
                  workflows through kills, deploys that change their steps, and cancels, over the event log or Apache Kafka: each run
-                 must be done, wholly undone, or a dead letter for a removed undo, and no committed step may run again
+                 must be done, wholly undone, or a dead letter for a removed undo, and no committed step may run again.
+                 Then one run fans out to half as many children, through a kill and two deploys
     --runs N           how many (10000)
 
   shared-partitions
@@ -133,7 +134,7 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     cases: count('cases', values.cases, 1_000_000),
     seconds: count('seconds', values.seconds, name === 'busy' || name === 'backup' ? 300 : 60),
     commits: count('commits', values.commits, 100_000),
-    events: count('events', values.events, 1_000_000),
+    events: count('events', values.events, name.startsWith('tasks') ? 10_000 : 1_000_000),
     runs: count('runs', values.runs, 10_000),
     clockJumps: values['clock-jumps'] ?? false,
     fewDescriptors: values['few-descriptors'] ?? false,

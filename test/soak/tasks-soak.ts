@@ -14,7 +14,15 @@ export async function tasksSoak(over: 'log' | 'kafka', { events, seed }: SoakOpt
     seed,
     events,
     keys: KEYS,
-    kills: { process: rounds, start: rounds, handler: rounds, leader: rounds, deleteStore: rounds, restore: rounds },
+    kills: {
+      process: 2 * rounds,
+      reload: 2 * rounds,
+      start: rounds,
+      handler: rounds,
+      leader: rounds,
+      deleteStore: rounds,
+      restore: rounds,
+    },
     onKill: (kind, jobs, open) => process.stdout.write(`${jobs} of ${events} tasks, ${open} open, kill: ${kind}\n`),
   });
   process.stdout.write(

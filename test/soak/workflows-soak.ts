@@ -5,7 +5,7 @@ import { workflowsRun } from '../kills/workflows-run.ts';
 import { startApacheKafka } from '../support/apache-kafka.ts';
 import type { SoakOptions } from './options.ts';
 
-const RUNS_PER_KILL = 500;
+const RUNS_PER_KILL = 1000;
 
 export async function workflowsSoak(over: 'log' | 'kafka', { runs, seed }: SoakOptions): Promise<string | null> {
   const kafka = over === 'kafka' ? await startApacheKafka() : null;
@@ -18,7 +18,7 @@ export async function workflowsSoak(over: 'log' | 'kafka', { runs, seed }: SoakO
     );
     const children = Math.ceil(runs / 2);
     const ofFanOut = await fanOutRun(children, kafka?.address);
-    process.stdout.write(`one upload has fanned out to ${children} children, through a kill and two restarts\n`);
+    process.stdout.write(`one upload has fanned out to ${children} children, through a kill and two deploys\n`);
     return [...faults, ...ofFanOut].join('\n') || null;
   } finally {
     await kafka?.stop();

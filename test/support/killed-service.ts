@@ -77,6 +77,10 @@ export class KilledService {
     this.#life = life;
   }
 
+  reload(): Promise<void> {
+    return this.#living.run.reload();
+  }
+
   /** Starts it and kills it so much later, ready or not. */
   async startAndKill(afterMs: number): Promise<void> {
     this.#lives += 1;

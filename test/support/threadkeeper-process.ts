@@ -120,6 +120,14 @@ export class ThreadkeeperProcess {
     return this.ended;
   }
 
+  /** Resolves once it has applied its changed configuration file. */
+  async reload(): Promise<void> {
+    const { length } = this.stderr;
+    this.#child.kill('SIGHUP');
+    await eventually(() => /SIGHUP.* applied/.test(this.stderr.slice(length)), { withinMs: 120_000 });
+    if (this.stderr.includes('SIGHUP, not applied', length)) throw new Error(this.stderr.slice(length));
+  }
+
   /** As a reader that has seen enough, or has ended. */
   stopReading(): void {
     this.#child.stdout?.destroy();
