@@ -16,7 +16,6 @@ import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
 import { stepsBench } from './steps-bench.ts';
 import { streamsBench } from './streams-bench.ts';
-import { tasksBench } from './tasks-bench.ts';
 import { tenantsBench } from './tenants-bench.ts';
 import { testingBench } from './testing-bench.ts';
 import { timelineBench } from './timeline-bench.ts';
@@ -41,7 +40,6 @@ const BENCHES = {
   topics: topicsBench,
   segments: segmentsBench,
   backup: backupBench,
-  tasks: tasksBench,
   testing: testingBench,
   'local-reads': localReadsBench,
   'long-requests': longRequestsBench,

@@ -25,6 +25,9 @@ export function machineCpuSeconds(): number {
   return ((user ?? 0) + (nice ?? 0) + (system ?? 0) + (irq ?? 0) + (softirq ?? 0)) / TICKS_PER_SECOND;
 }
 
+/** Wait this long before counting bytes: the store of keys is saved five seconds after a change. */
+export const SETTLE_MS = 6000;
+
 /** All that these processes have written so far, to files and sockets. */
 export function writtenBytes(pids: readonly number[]): number {
   return pids.reduce(

@@ -3,11 +3,12 @@
 import { randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Runtime, start } from 'threadkeeper';
 import { conditions, showConditions } from './conditions.ts';
 import type { BenchOptions } from './options.ts';
-import { writtenBytes } from './process-cost.ts';
+import { SETTLE_MS, writtenBytes } from './process-cost.ts';
 import { recordSection } from './record.ts';
 import { markdownTable, showNumber } from './spread.ts';
 
@@ -50,7 +51,11 @@ async function measure(
     );
     if (sum !== data.steps * data.bytes) throw new Error(`a run of ${data.steps} steps has the wrong result`);
   }
-  const costs = counters().map((after, n) => showNumber((after - (before[n] ?? 0)) / (runs * data.steps)));
+  const times = counters().slice(0, -1);
+  await pause(SETTLE_MS);
+  const costs = [...times, ...counters().slice(-1)].map((after, n) =>
+    showNumber((after - (before[n] ?? 0)) / (runs * data.steps)),
+  );
   return [`${data.steps} steps with results of ${data.bytes} bytes`, ...costs];
 }
 

@@ -9,8 +9,16 @@ import { recordSection } from './record.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 import type { TenantsResult, TenantsRun } from './tenants-side.ts';
 
-const MEASURES = ['perSecond', 'cpuSeconds', 'rssMiB', 'heapMiB', 'passed'] as const;
-const HEADS = ['work', 'read per second', 'CPU seconds', 'RSS, MiB', 'heap, MiB', "jobs before a small tenant's"];
+const MEASURES = ['perSecond', 'cpuSeconds', 'peakMiB', 'rssMiB', 'heapMiB', 'passed'] as const;
+const HEADS = [
+  'work',
+  'read per second',
+  'CPU seconds',
+  'peak RSS, MiB',
+  'RSS, MiB',
+  'heap, MiB',
+  "jobs before a small tenant's",
+];
 
 export async function tenantsBench({ directory, isQuick, only, repeats, record }: BenchOptions): Promise<void> {
   const taken = conditions(directory);
@@ -34,7 +42,7 @@ export async function tenantsBench({ directory, isQuick, only, repeats, record }
     ...MEASURES.map((what) => showSpread(spreadOf(results.flatMap((result) => result[what] ?? [])))),
   ]);
   const note =
-    '- Jobs of so many tenants, with one replica. `instant` handles them without tenants; the others keep them waiting.';
+    '- Jobs of so many tenants, with one replica. `instant` handles them without tenants; the others keep them waiting. The rows `memory` take RSS and heap after 45 s of rest.';
   const text = ['## Tenants', showConditions(taken), note, markdownTable([HEADS, ...cells])].join('\n\n');
   process.stdout.write(`${text}\n`);
   if (record) recordSection('tenants', text);
@@ -43,7 +51,7 @@ export async function tenantsBench({ directory, isQuick, only, repeats, record }
 function measure(run: Omit<TenantsRun, 'dataDir'>, directory: string): TenantsResult {
   const dataDir = mkdtempSync(join(directory, 'threadkeeper-tenants-'));
   try {
-    const args = ['--expose-gc', join(import.meta.dirname, 'tenants-side.js'), JSON.stringify({ ...run, dataDir })];
+    const args = [join(import.meta.dirname, 'tenants-side.js'), JSON.stringify({ ...run, dataDir })];
     return JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }).split('\n').at(-1) ?? '');
   } finally {
     rmSync(dataDir, { recursive: true });

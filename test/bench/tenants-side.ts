@@ -15,6 +15,7 @@ export interface TenantsRun {
 export interface TenantsResult {
   readonly perSecond: number;
   readonly cpuSeconds: number;
+  readonly peakMiB: number;
   readonly rssMiB: number;
   readonly heapMiB: number;
   /** How many other jobs started before a new tenant's. */
@@ -23,6 +24,8 @@ export interface TenantsResult {
 
 const BATCH = 1000;
 const SLOTS = 8;
+/** V8 returns the memory of its garbage after about half a minute without work. */
+const REST_MS = 45_000;
 const { kind, jobs, tenants, dataDir }: TenantsRun = JSON.parse(process.argv[2] ?? '');
 
 const started: string[] = [];
@@ -75,11 +78,9 @@ await runtime.pipelines.resume('jobs');
 await untilRead(jobs);
 const perSecond = jobs / ((performance.now() - startMs) / 1000);
 const { user, system } = process.cpuUsage(before);
-// The store saves its changes within 5 s.
-if (tenants > 1) await pause(7000);
-globalThis.gc?.();
+if (tenants > 1) await pause(REST_MS);
 const { rss, heapUsed } = process.memoryUsage();
 const passed = kind !== 'instant' && tenants === 1 ? await passedBySmallTenant() : null;
-const memory = { rssMiB: rss / 2 ** 20, heapMiB: heapUsed / 2 ** 20 };
+const memory = { peakMiB: process.resourceUsage().maxRSS / 1024, rssMiB: rss / 2 ** 20, heapMiB: heapUsed / 2 ** 20 };
 const result: TenantsResult = { perSecond, cpuSeconds: (user + system) / 1e6, ...memory, passed };
 process.stdout.write(`\n${JSON.stringify(result)}`, () => process.exit(0));

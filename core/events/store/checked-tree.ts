@@ -9,7 +9,7 @@
  */
 
 import { type KeyRange, lowerBound, partOf, StoreDamageError, scanKeys, scanParts } from './ordered-store.ts';
-import { type CacheShare, StoreCache } from './store-cache.ts';
+import { StoreCache, type TreeCache } from './store-cache.ts';
 
 /** Records to write atomically, by id. Null deletes a record. */
 export type RecordChanges = Map<number, string | null>;
@@ -129,10 +129,10 @@ export class CheckedTree {
   #rootId: number;
   #rootSum: number | null;
 
-  constructor(head: Head, read: ReadRecord, cache: CacheShare) {
+  constructor(head: Head, read: ReadRecord, cache: TreeCache) {
     this.#read = read;
-    this.#pages = new StoreCache(cache, (_id, page) => page.bytes);
-    this.#values = new StoreCache(cache, entryBytes);
+    this.#pages = new StoreCache(cache.pages, (_id, page) => page.bytes);
+    this.#values = new StoreCache(cache.values, entryBytes);
     this.#nextId = this.#firstUnsavedId = head.nextId;
     this.#rootId = head.root?.[0] ?? this.#addPage(true, [], [], []);
     this.#rootSum = head.root?.[1] ?? null;
@@ -372,7 +372,8 @@ export class CheckedTree {
   #saveValue(leaf: Page, index: number): number {
     const key = leaf.keys[index] as string;
     const value = this.#changedValues.get(key) as string;
-    this.#cacheValue(key, value);
+    // A short value is in its page, so it is cached only once somebody reads it.
+    if (value.length > INLINE_CHARS || this.#values.get(key) !== undefined) this.#cacheValue(key, value);
     return this.#putValue(leaf, index, value);
   }
 

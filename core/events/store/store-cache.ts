@@ -35,9 +35,24 @@ export class CacheBudget {
   }
 }
 
-export interface CacheShare {
+interface CacheShare {
   readonly budget: CacheBudget;
   readonly limitBytes: number;
+}
+
+export type TreeCache = Readonly<Record<'pages' | 'values', CacheShare>>;
+
+/** Pages have a budget of their own. Otherwise the indexes of a backlog would fill the whole cache, and evict the busy keys. */
+export class TreeBudgets {
+  readonly #pages = new CacheBudget();
+  readonly #values = new CacheBudget();
+
+  share(limitBytes: number): TreeCache {
+    return {
+      pages: { budget: this.#pages, limitBytes: limitBytes / 4 },
+      values: { budget: this.#values, limitBytes: (3 * limitBytes) / 4 },
+    };
+  }
 }
 
 export class StoreCache<Key, Value> implements Member {

@@ -2,7 +2,7 @@
 
 import { CheckedTree, EMPTY_HEAD, type Head, type RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import type { KeyRange, OrderedStore } from '../../../core/events/store/ordered-store.ts';
-import type { CacheShare } from '../../../core/events/store/store-cache.ts';
+import type { TreeCache } from '../../../core/events/store/store-cache.ts';
 import { SerialQueue } from '../../kit/serial-queue.ts';
 
 /** Keeps numbered records. The store makes one asynchronous call at a time, and may read during any of them. */
@@ -31,14 +31,14 @@ function bytesOf(records: RecordChanges): number {
 export class DiskStore implements OrderedStore {
   mark: string | null;
   readonly #engine: Engine;
-  readonly #cache: CacheShare;
+  readonly #cache: TreeCache;
   /** Null after `close`. */
   #openTree: CheckedTree | null;
   /** Saves that wait, run or have failed, oldest first. Their records hide the engine's. */
   #unwritten: Save[] = [];
   readonly #queue = new SerialQueue();
 
-  constructor(engine: Engine, head: Head, cache: CacheShare) {
+  constructor(engine: Engine, head: Head, cache: TreeCache) {
     this.mark = head.mark;
     this.#engine = engine;
     this.#cache = cache;

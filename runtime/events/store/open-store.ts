@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import { CheckedTree, EMPTY_HEAD, HEAD, type Head, parseHead } from '../../../core/events/store/checked-tree.ts';
 import { type OrderedStore, StoreDamageError } from '../../../core/events/store/ordered-store.ts';
-import { CacheBudget } from '../../../core/events/store/store-cache.ts';
+import { TreeBudgets } from '../../../core/events/store/store-cache.ts';
 import { DiskStore } from './disk-store.ts';
 import { removeFiles, SqliteEngine, STORE_FILE } from './sqlite-engine.ts';
 
@@ -16,7 +16,7 @@ export { StoreLockedError } from './sqlite-engine.ts';
 const MIB = 1024 * 1024;
 const MAX_PROBLEMS = 10;
 
-const budget = new CacheBudget();
+const budgets = new TreeBudgets();
 
 /** The default for `cacheBytes`: an eighth of the heap's limit, and at most 64 MiB. */
 export function storeCacheBytes(): number {
@@ -47,7 +47,7 @@ function openEngine(directory: string, mode: 'read' | 'write'): { engine: Sqlite
  */
 export async function openStore({ directory, cacheBytes }: StoreOptions): Promise<OrderedStore> {
   const { engine, head } = openEngine(directory, 'write');
-  return new DiskStore(engine, head, { budget, limitBytes: cacheBytes });
+  return new DiskStore(engine, head, budgets.share(cacheBytes));
 }
 
 /** Deletes the store's files, and its directory unless that has other files. */
@@ -72,7 +72,7 @@ export function verifyStore(directory: string): StoreReport {
     const { engine, head } = openEngine(directory, 'read');
     try {
       report.mark = head.mark;
-      const tree = new CheckedTree(head, (id) => engine.read(id), { budget: new CacheBudget(), limitBytes: 0 });
+      const tree = new CheckedTree(head, (id) => engine.read(id), new TreeBudgets().share(0));
       for (const found of tree.check()) {
         if (typeof found === 'number') report.keys += found;
         else if (report.problems.push(found.message) === MAX_PROBLEMS) break;

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { BenchOptions } from '../options.ts';
-import { cpuSeconds, memoryMib, writtenBytes } from '../process-cost.ts';
+import { cpuSeconds, memoryMib, SETTLE_MS, writtenBytes } from '../process-cost.ts';
 import { runCallers } from './callers.ts';
 import type { KeysServer, KeysSide } from './sides.ts';
 import type { Command, Progress } from './work.ts';
@@ -21,8 +21,6 @@ export interface Scenario {
 
 const FORWARDED_AT_ONCE = 500;
 const BACKLOG_MAX = 4000;
-/** The store of keys is saved five seconds after a change. */
-const SETTLE_MS = 6000;
 const LENGTHS = [10, 100, 1000];
 const FIRST: Command = { key: 'first', add: 1 };
 

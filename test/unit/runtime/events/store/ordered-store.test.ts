@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { EMPTY_HEAD, HEAD, parseHead, type RecordChanges } from '../../../../../core/events/store/checked-tree.ts';
 import { memoryStore, type OrderedStore, StoreDamageError } from '../../../../../core/events/store/ordered-store.ts';
-import { CacheBudget, StoreCache } from '../../../../../core/events/store/store-cache.ts';
+import { CacheBudget, StoreCache, TreeBudgets } from '../../../../../core/events/store/store-cache.ts';
 import { DiskStore, type Engine } from '../../../../../runtime/events/store/disk-store.ts';
 import { openStore, StoreLockedError, verifyStore } from '../../../../../runtime/events/store/open-store.ts';
 import { Prng } from '../../../../simulation/prng.ts';
