@@ -117,10 +117,7 @@ class MapEngine implements Engine {
   /** Without a cache, so that every read asks the engine. */
   open(limitBytes = 0): OrderedStore {
     const head = this.records.get(HEAD);
-    return new DiskStore(this, head === undefined ? EMPTY_HEAD : parseHead(head), {
-      budget: new CacheBudget(),
-      limitBytes,
-    });
+    return new DiskStore(this, head === undefined ? EMPTY_HEAD : parseHead(head), new TreeBudgets().share(limitBytes));
   }
 }
 
