@@ -9,6 +9,7 @@
  */
 
 import { type KeyRange, namesIn, type OrderedStore } from '../store/ordered-store.ts';
+import { StoredCounts } from '../store/stored-counts.ts';
 import type { LabelFilter, Labels } from './labels.ts';
 
 const { stringify: json } = JSON;
@@ -16,11 +17,13 @@ const CHANGED_MAX = 1024;
 
 export class LabelIndex {
   readonly #store: OrderedStore;
+  readonly #counts: StoredCounts;
   /** By key: the labels that the store has, and the current ones. */
   readonly #changed = new Map<string, { readonly before: string; readonly after: string }>();
 
   constructor(store: OrderedStore) {
     this.#store = store;
+    this.#counts = new StoredCounts(store, 'C');
   }
 
   /** The labels are JSON, or empty. */
@@ -35,6 +38,7 @@ export class LabelIndex {
     for (const [key, { before, after }] of this.#changed)
       this.#write(key, JSON.parse(before || '{}'), JSON.parse(after || '{}'));
     this.#changed.clear();
+    this.#counts.flush();
   }
 
   /** The keys in a range that have the rarest of these labels. `matches` checks the others. */
@@ -84,9 +88,10 @@ export class LabelIndex {
   }
 
   #set(key: string, name: string, value: string, sign: 1 | -1): void {
-    const count = this.#countOf(name, value) + sign;
-    this.#store.set(`L${json(name)}${json(value)}${key}`, sign > 0 ? '' : null);
+    const label = json(name) + json(value);
+    if (sign > 0) this.#store.add(`L${label}${key}`, '');
+    else this.#store.set(`L${label}${key}`, null);
     if (sign > 0) this.#store.set(`A${json(name)}${key}`, value);
-    this.#store.set(`C${json(name)}${json(value)}`, count > 0 ? String(count) : null);
+    this.#counts.add(label, sign);
   }
 }

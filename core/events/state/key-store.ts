@@ -21,6 +21,7 @@
 import { LabelIndex } from '../labels/label-index.ts';
 import { type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
 import { type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
+import { StoredCounts } from '../store/stored-counts.ts';
 import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
 import { BacklogIndex } from './backlog-index.ts';
@@ -104,9 +105,11 @@ export class KeyStore {
   /** Called for each entry that is put into an index by time, or stays there. */
   onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
   readonly #store: OrderedStore;
+  readonly #noteCounts: StoredCounts;
 
   constructor(store: OrderedStore, counts: RecordCounts = noRecords()) {
     this.#store = store;
+    this.#noteCounts = new StoredCounts(store, 'E');
     this.labels = new LabelIndex(store);
     this.tasks = new TaskIndex(store, (partition) => this.#countsOf(partition));
     this.backlog = new BacklogIndex(store, (key) => this.#listTimer(this.#home(key)));
@@ -115,6 +118,7 @@ export class KeyStore {
 
   /** Gives the store what the indexes have gathered in memory. Call it before each save. */
   flush(): void {
+    this.#noteCounts.flush();
     this.labels.flush();
     this.tasks.flush();
   }
@@ -134,6 +138,7 @@ export class KeyStore {
 
   /** The keys that have a record, stored entries or tasks, in ascending order. */
   keyNames(range: KeyRange): string[] {
+    this.#noteCounts.flush();
     const names = new Set([...namesIn(this.#store, 'k', range), ...namesIn(this.#store, 'E', range)]);
     return [...names].sort().slice(0, range.limit);
   }
@@ -415,9 +420,7 @@ export class KeyStore {
     const task = isTaskNote(name) ? (this.tasks.recent(name) ?? taskIn(note)) : null;
     if (task !== null) this.tasks[sign > 0 ? 'add' : 'remove'](task);
     else if (!name.startsWith('e/')) return;
-    const at = `E${keyInNoteName(name)}`;
-    const count = Number(this.#store.get(at)) + sign;
-    this.#store.set(at, count > 0 ? String(count) : null);
+    this.#noteCounts.add(task?.key ?? keyInNoteName(name) ?? '', sign);
   }
 
   /** Timeline entries share index entries, which saves about a fifth of their cost. */

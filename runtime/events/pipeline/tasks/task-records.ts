@@ -134,7 +134,8 @@ export class TaskRecords implements CommitPart {
     status: 'ended' | 'dead' | 'taken',
     draft: Draft,
   ): void {
-    const next = this.read(nextRef(task.ref), draft);
+    // A task that replaces another has aborted it.
+    const next = stored.isAborted ? this.read(nextRef(task.ref), draft) : null;
     if (next?.status === 'blocked') this.update({ ...next, status: 'ready' }, {}, draft);
     this.streams.end(task, end.type, draft);
     if (status === 'taken') return this.take(stored, status, draft);
