@@ -69,8 +69,8 @@ const FORBIDDEN_TEST_CODE = [...FORBIDDEN_CODE, /\.(?:skip|only)\(/];
 /** Time, chance, threads, input and output: what the core must be handed instead. `Date.parse` only reads its argument. */
 const IMPURE =
   /(?<![\w$.'])(?:Date(?!\.parse\b)|performance|process|console|globalThis|crypto|fetch|require|Atomics|Worker|MessageChannel|setTimeout|setInterval|setImmediate|queueMicrotask|Math\.random)\b(?!\s*[:?]?:)/;
-/** What plugins write may name promises, and so may the store's interface; nothing in core waits for anything. */
-const OF_PLUGINS = /^core\/(?:hooks\/|kit\/standard-schema\.ts|events\/store\/ordered-store\.ts)/;
+/** What plugins use may name promises, and so may the store's interface; nothing else in core waits for anything. */
+const OF_PLUGINS = /^core\/(?:hooks\/|kit\/(?:standard-schema|serial-queue)\.ts|events\/store\/ordered-store\.ts)/;
 const ASYNCHRONOUS = /(?<![\w$.])(?:async|await|Promise)\b/;
 
 /** Who reads the machine's time, each with its reason. */

@@ -98,7 +98,9 @@ export { assignBounded, LOAD_SLACK, type LoadQuestion, loadLimit } from '../kit/
 export { HashRing, ringHash, VIRTUAL_NODES } from '../kit/placement/hash-ring.ts';
 export { placeByModulo } from '../kit/placement/modulo.ts';
 export { type OwnersQuestion, planOwners } from '../kit/placement/partition-owners.ts';
+export { backoffMs } from '../kit/retry.ts';
 export { decodeText, encodingFrom, encodingOf, openDecoder, type TextEncoding } from '../kit/saved-text.ts';
+export { SerialQueue, SerialQueues } from '../kit/serial-queue.ts';
 export type { StandardIssue, StandardResult, StandardSchema } from '../kit/standard-schema.ts';
 export { localTimeIn, timeZone } from '../kit/time-zone.ts';
 export { type DateOrder, parseTime, UNIX_TIME_MIN, unixTimeMs } from '../kit/written-time.ts';

@@ -56,7 +56,7 @@ export function nextDelayMs(policy: RetryPolicy, attempts: number, chance: numbe
 
 /** The delay without jitter: `delayMs` after the first failure, and twice as long after each further one. */
 export function backoffMs(
-  { delayMs, maxDelayMs }: Pick<RetryPolicy, 'delayMs' | 'maxDelayMs'>,
+  { delayMs, maxDelayMs }: { readonly delayMs: number; readonly maxDelayMs: number },
   failures: number,
 ): number {
   return Math.min(maxDelayMs, delayMs * 2 ** (failures - 1));

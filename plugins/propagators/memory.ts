@@ -19,6 +19,7 @@ import {
   Partitioner,
   type PartitionOffsets,
   type Propagator,
+  SerialQueue,
   type Subscription,
 } from 'threadkeeper/plugin';
 
@@ -51,8 +52,7 @@ class MemoryTopic implements Propagator {
   readonly #partitioner: Partitioner;
   readonly #nextOffsets: number[];
   readonly #groups = new Map<string, MemorySubscription>();
-  /** Publishers wait in turn. */
-  #line: Promise<void> = Promise.resolve();
+  readonly #publishes = new SerialQueue();
   #roomMade: (() => void) | null = null;
 
   constructor({ topic, capacity, capacityBytes, partitions }: MemoryOptions) {
@@ -65,9 +65,7 @@ class MemoryTopic implements Propagator {
   }
 
   publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
-    const done = this.#line.then(() => this.#take(events, signal));
-    this.#line = done.catch(() => {});
-    return done;
+    return this.#publishes.run(() => this.#take(events, signal));
   }
 
   partitionCount(): number {

@@ -5,7 +5,7 @@
  * process, it has not, and is read and replayed again.
  */
 
-import { type Entries, EvictingBudget } from '../../core/hooks/index.ts';
+import { type Entries, EvictingBudget, SerialQueue } from '../../core/hooks/index.ts';
 import type { Replay, RunServices } from './replay.ts';
 import { Run, type RunHead, type StoredStep } from './run.ts';
 import type { WorkflowRun } from './run-state.ts';
@@ -26,7 +26,7 @@ export class CachedRun {
   toUndo: StoredStep[] | null = null;
   /** Of the state that it equals. Null during a turn, and after one that has thrown. */
   token: string | null = null;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue();
 
   constructor(run: Run, services: RunServices) {
     this.run = run;
@@ -40,9 +40,7 @@ export class CachedRun {
 
   /** Turns and tasks both continue the replay, and must not interleave. */
   alone<Result>(use: () => Promise<Result>): Promise<Result> {
-    const used = this.#queue.then(use);
-    this.#queue = used.catch(() => {});
-    return used;
+    return this.#queue.run(use);
   }
 }
 

@@ -9,6 +9,7 @@
  */
 
 import type { PeerId } from '../../kit/ids.ts';
+import { backoffMs } from '../../kit/retry.ts';
 import type { Epoch, Zxid } from '../../kit/zxid.ts';
 import type { Notification, PeerState } from '../jute/quorum.ts';
 import type { Outbox } from './effects.ts';
@@ -60,7 +61,7 @@ export class Election {
   #proposal: Vote;
   #finalizeAtMs: number | null = null;
   #resendAtMs: number;
-  #resendAfterMs: number;
+  #resends = 0;
   #nowMs: number;
   #outcome: ElectionResult | null = null;
 
@@ -78,8 +79,7 @@ export class Election {
     this.#mayVote = start.vote.leader !== null;
     this.#electionEpoch = start.electionEpoch;
     this.#nowMs = start.nowMs;
-    this.#resendAfterMs = options.notificationMinMs;
-    this.#resendAtMs = start.nowMs + this.#resendAfterMs;
+    this.#resendAtMs = start.nowMs + options.notificationMinMs;
     this.#broadcast();
     this.#maybeDecide();
   }
@@ -98,7 +98,7 @@ export class Election {
     if (this.#finalizeAtMs !== null && nowMs >= this.#finalizeAtMs)
       return this.#canReach(this.#proposal.leader) ? this.#decide() : this.#restart();
     if (nowMs < this.#resendAtMs) return;
-    this.#resendAfterMs = Math.min(this.#resendAfterMs * 2, this.#options.notificationMaxMs);
+    this.#resends += 1;
     this.#broadcast();
   }
 
@@ -245,8 +245,8 @@ export class Election {
   }
 
   #broadcast(): void {
-    this.#resendAtMs = this.#nowMs + this.#resendAfterMs;
-    const { id, voters, observers } = this.#options;
+    const { id, voters, observers, notificationMinMs: delayMs, notificationMaxMs: maxDelayMs } = this.#options;
+    this.#resendAtMs = this.#nowMs + backoffMs({ delayMs, maxDelayMs }, this.#resends + 1);
     for (const peer of voters) if (peer !== id) this.#outbox.notify(peer, this.#notification());
     for (const peer of observers) if (peer !== id) this.#outbox.notify(peer, this.#notification());
   }

@@ -32,6 +32,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import {
   type AnsweredEvents,
+  backoffMs,
   checked,
   defineGenerator,
   fields,
@@ -48,8 +49,7 @@ import { Gate } from './gate.ts';
 import { IngestQueue } from './ingest-queue.ts';
 import { signatureRules } from './signature.ts';
 
-const RETRY_MS_MIN = 100;
-const RETRY_MS_MAX = 5000;
+const BACKOFF = { delayMs: 100, maxDelayMs: 5000 };
 /** How long senders that are rejected at shutdown have to receive their response. */
 const FAREWELL_MS = 1000;
 const HEAD_WITHIN_MS = 60_000;
@@ -151,8 +151,8 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
     const { clock, log, signal } = this.#context;
     this.#isPulled = true;
     try {
-      for (let pauseMs = RETRY_MS_MIN; !this.#server.listening; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
-        await clock.wait(pauseMs, signal);
+      for (let failures = 1; !this.#server.listening; failures += 1) {
+        await clock.wait(backoffMs(BACKOFF, failures), signal);
         await this.listen();
       }
       // Not earlier: programs expect `ready` to be the first line of `start`.

@@ -9,15 +9,14 @@
  */
 
 import type { Admin } from '@platformatic/kafka';
-import { type BrokerGroups, isError, type StepContext } from 'threadkeeper/plugin';
+import { type BrokerGroups, backoffMs, isError, type StepContext } from 'threadkeeper/plugin';
 import { callBroker, KafkaClients, kafkaCode, versionFault } from './client.ts';
 import type { Unpacking } from './fetch-response.ts';
 import type { KafkaOptions } from './options.ts';
 
 export { kafkaCode };
 
-const PAUSE_MIN_MS = 5;
-const PAUSE_MAX_MS = 2000;
+const BACKOFF = { delayMs: 5, maxDelayMs: 2000 };
 /** Shorter waits are not reported: a leader that moves is ordinary. */
 const REPORT_MS = 1000;
 
@@ -172,7 +171,7 @@ export class KafkaCluster {
     const wait: Wait = { what, sinceMs: clock.elapsedMs(), cause: null };
     this.#waits.add(wait);
     try {
-      for (let pauseMs = PAUSE_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS)) {
+      for (let failures = 1; ; failures += 1) {
         throwIfAborted();
         const isStart = !this.#hasStarted;
         this.#hasStarted = true;
@@ -188,7 +187,7 @@ export class KafkaCluster {
           this.#onFailure(wait, error);
         }
         either ??= AbortSignal.any([signal, this.signal]);
-        await clock.wait(pauseMs, either);
+        await clock.wait(backoffMs(BACKOFF, failures), either);
       }
     } finally {
       this.#waits.delete(wait);

@@ -12,7 +12,7 @@ import {
   type MessageRecord,
   NumericMap,
 } from '@platformatic/kafka';
-import { type CloudEvent, Partitioner, recordToWrite } from 'threadkeeper/plugin';
+import { type CloudEvent, Partitioner, recordToWrite, SerialQueues } from 'threadkeeper/plugin';
 import { type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
 import { ProduceRequests, type ProducerIdentity, type Sender } from './produce-requests.ts';
 
@@ -215,8 +215,8 @@ export function rethrow(error: unknown): never {
 export class IdempotentProducer {
   readonly #cluster: KafkaCluster;
   readonly #writer: KafkaWriter;
-  /** By partition: the end of the last write. */
-  readonly #lines = new Map<number, Promise<unknown>>();
+  /** By partition. */
+  readonly #writes = new SerialQueues<number>();
   #sender: Sender | null = null;
   #opening: Promise<Sender> | null = null;
 
@@ -225,18 +225,11 @@ export class IdempotentProducer {
     this.#writer = writer;
   }
 
-  /** Resolves once the events stand in the lines of their partitions. One call at a time keeps their order. */
+  /** Resolves once the events are queued for their partitions. One call at a time keeps their order. */
   async enqueue(events: readonly CloudEvent[], signal: AbortSignal): Promise<{ readonly written: Promise<void> }> {
     const records = await this.#cluster.withRetries('an event', () => this.#writer.place(events), { signal });
     const works = this.#writer.plan(records);
-    const writes = works.map((work) => {
-      const write = (this.#lines.get(work.partition) ?? Promise.resolve()).then(() => this.#write(work, signal));
-      this.#lines.set(
-        work.partition,
-        write.catch(() => {}),
-      );
-      return write;
-    });
+    const writes = works.map((work) => this.#writes.run(work.partition, () => this.#write(work, signal)));
     return { written: allEnded(writes).then(() => this.#conclude(works, signal)) };
   }
 

@@ -9,6 +9,7 @@ import {
   type Propagator,
   type ScannedEvents,
   type ScanStart,
+  SerialQueue,
   type StepContext,
   type Subscription,
   type TopicCursor,
@@ -82,7 +83,7 @@ class KafkaTopic implements Propagator {
   readonly #followers: Followers;
   readonly #subscriptions = new Set<Subscription>();
   /** Events get their partitions in the order of the calls. */
-  #line: Promise<unknown> = Promise.resolve();
+  readonly #publishes = new SerialQueue();
   #partitionCount: number | null = null;
 
   constructor(options: KafkaOptions, context: StepContext, groups: BrokerGroups) {
@@ -114,8 +115,8 @@ class KafkaTopic implements Propagator {
 
   async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const { starting } = this.#followers;
-    if (starting !== null) void this.#serially(() => starting);
-    const { written } = await this.#serially(() => this.#producer.enqueue(events, signal));
+    if (starting !== null) void this.#publishes.run(() => starting);
+    const { written } = await this.#publishes.run(() => this.#producer.enqueue(events, signal));
     await written;
   }
 
@@ -197,12 +198,6 @@ class KafkaTopic implements Propagator {
     }
     await cluster.createTopic(this.#options);
     return await cluster.layout();
-  }
-
-  #serially<Result>(act: () => Promise<Result>): Promise<Result> {
-    const done = this.#line.then(act);
-    this.#line = done.catch(() => {});
-    return done;
   }
 }
 

@@ -13,7 +13,13 @@
 
 import { randomUUID } from 'node:crypto';
 import { type endTxnV4, type initProducerIdV5, type listTransactionsV0, NumericMap } from '@platformatic/kafka';
-import type { CloudEvent, TransactionPart, ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
+import {
+  type CloudEvent,
+  SerialQueue,
+  type TransactionPart,
+  type ZnodeAccess,
+  type ZnodeOp,
+} from 'threadkeeper/plugin';
 import { type KafkaCluster, kafkaCode, type TopicLayout } from './cluster.ts';
 import type { ProducerIdentity } from './produce-requests.ts';
 import {
@@ -64,8 +70,8 @@ export class KafkaTransactions {
   readonly #whenOpen: Promise<TopicLayout>;
   /** The record of the last transaction, or null if it has to be read. */
   #own: KnownRecord | null = null;
-  /** Transactions take turns: a Kafka producer has one at a time. */
-  #line: Promise<unknown> = Promise.resolve();
+  /** A Kafka producer has one transaction at a time. */
+  readonly #lock = new SerialQueue();
   /** The versions of other processes' finished records, by path. */
   readonly #finished = new Map<string, number>();
 
@@ -83,10 +89,10 @@ export class KafkaTransactions {
 
   /** Resolves once the events are on all in-sync replicas; readers do not see them yet. */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
-    // Before the turn: an open transaction that waits for a leader would hold up other writers, and the readers of its partitions.
+    // Before the lock: an open transaction that waits for a leader would hold up other writers, and the readers of its partitions.
     const place = async () => await this.#withLeaders(await this.#writer.place(events));
     const records = await this.#cluster.withRetries('an event', place, { signal });
-    const end = await this.#turn();
+    const end = await this.#lock.acquire();
     try {
       return this.#partOf(await this.#write(records, signal), await this.#ownRecord(signal), { end, signal });
     } catch (error) {
@@ -105,7 +111,7 @@ export class KafkaTransactions {
       if (znode === null) continue;
       const { version } = znode;
       if (this.#finished.get(path) !== version) {
-        const end = await this.#turn();
+        const end = await this.#lock.acquire();
         await this.#finish(parseRecord(znode.data), { path, version }).finally(end);
         this.#finished.set(path, version);
       } else {
@@ -118,7 +124,7 @@ export class KafkaTransactions {
 
   /** Waits for the open transaction, and removes its record. */
   async close(): Promise<void> {
-    const end = await this.#turn();
+    const end = await this.#lock.acquire();
     try {
       await this.#removeOwn();
     } finally {
@@ -156,17 +162,6 @@ export class KafkaTransactions {
       });
       await context.clock.wait(LOOK_MS, signal);
     }
-  }
-
-  /** @returns a function that ends the turn */
-  async #turn(): Promise<() => void> {
-    const before = this.#line;
-    let end = (): void => {};
-    this.#line = new Promise<void>((resolve) => {
-      end = resolve;
-    });
-    await before;
-    return end;
   }
 
   async #write(records: readonly PartitionedRecord[], signal: AbortSignal): Promise<TransactionRecord> {

@@ -12,6 +12,7 @@
 import { type FSWatcher, readlinkSync, statSync, watch } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { hasCode } from '../../../core/kit/errors.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { digestOfFile } from '../../events/pipeline/plugins/plugin-code.ts';
 
 /** Longer than an editor or compiler takes between two files. */
@@ -24,7 +25,7 @@ interface FileWatchOptions {
   readonly files: () => ReadonlyMap<string, string | null>;
   /** One call at a time. */
   readonly changed: (paths: readonly string[]) => Promise<void>;
-  /** Called if a directory cannot be watched. */
+  /** Called if a directory cannot be watched, or a later check fails. */
   readonly failed: (error: unknown) => void;
 }
 
@@ -39,28 +40,27 @@ export class FileWatch {
   /** Where each file's links led at the last check. */
   readonly #targets = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
-  #checking: Promise<void>;
+  readonly #checks = new SerialQueue();
   #isClosed = false;
 
   constructor(options: FileWatchOptions) {
     this.#options = options;
-    this.#checking = this.#check();
+    // At once, so that the files are watched when this returns.
+    void this.#check().finally(this.#checks.reserve().release);
   }
 
   /** Waits for a running `changed`. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    await this.#checking;
+    await this.#checks.settled();
     for (const watcher of this.#watchers.values()) watcher.close();
   }
 
   #scheduleCheck(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     if (this.#isClosed) return;
-    this.#timer = setTimeout(() => {
-      this.#checking = this.#checking.then(() => this.#check());
-    }, QUIET_MS);
+    this.#timer = setTimeout(() => this.#checks.run(() => this.#check()).catch(this.#options.failed), QUIET_MS);
   }
 
   async #check(): Promise<void> {

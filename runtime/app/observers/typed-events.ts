@@ -11,6 +11,7 @@ import {
   topicName,
 } from '../../../core/hooks/topic-definition.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { Observable } from '../../kit/rxjs.ts';
 
@@ -44,13 +45,15 @@ export function typedEvents<Topic extends TopicRef>(
       else report({ topic: topicName(topic), reason: item });
     };
     /** An asynchronous schema must not let later events overtake. */
-    let turn: Promise<void> | null = null;
+    const queue = new SerialQueue();
+    const fail = (error: unknown): void => subscriber.error(error);
     const serially = (act: () => void | Promise<void>): void => {
+      if (queue.size > 0) return void queue.run(act).catch(fail);
       try {
-        const acting = turn === null ? act() : turn.then(act);
-        if (acting instanceof Promise) turn = acting.catch((error: unknown) => subscriber.error(error));
+        const acting = act();
+        if (acting instanceof Promise) void acting.catch(fail).then(queue.reserve().release);
       } catch (error) {
-        subscriber.error(error);
+        fail(error);
       }
     };
     const take = (item: CloudEvent | string): void | Promise<void> => {

@@ -6,6 +6,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isOutcome } from '../../../core/kit/errors.ts';
 import { formatSessionId, type SessionId } from '../../../core/kit/ids.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { Client } from '../../client/client.ts';
 import type { ObservableClient } from '../../client/index.ts';
 import { ChildrenCache } from '../../client/recipes/children-cache.ts';
@@ -14,7 +15,6 @@ import { persist } from '../../client/recipes/persist.ts';
 import { nameOf } from '../../client/requests/path.ts';
 import { unlessAbsent } from '../../client/requests/unless-absent.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { ELECTIONS_PATH, GeneratorElections } from './generator-elections.ts';
 import { hasEnded, ownFacts, PROCESSES_PATH, type ProcessFacts, parseFacts } from './process-facts.ts';

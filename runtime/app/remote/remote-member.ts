@@ -7,8 +7,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { withRecordJson } from '../../../core/events/envelope/record-json.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { ConsumerOptions, DeliverySource } from '../../events/topics/consume/consumer.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import { type HttpLink, RuntimeConnectionError } from './http-link.ts';
 import { type DeliveriesPiece, type MemberStatus, type Outcome, valueIn } from './messages.ts';
 

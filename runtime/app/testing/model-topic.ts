@@ -14,11 +14,11 @@ import { FencedError } from '../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { type DedupeWindow, identityOf, isNewlyEmitted } from '../../../core/events/topics/dedupe-window.ts';
 import type { Clock, PartitionOffsets, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { Repeat } from '../../client/requests/exactly-once.ts';
 import { commitOnce, parentsOf } from '../../events/shared/znodes.ts';
 import type { SegmentSettings } from '../../events/storage/partition/segment-settings.ts';
 import { type RetryTime, retry } from '../../kit/retry.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import type { PartitionCleanup } from './model-cleanup.ts';
 
@@ -200,8 +200,7 @@ export class ModelTopic implements Propagator {
     }
     const fault = events.map((event) => this.faultOf(event)).find((one) => one !== null);
     if (fault !== undefined) throw new RangeError(fault);
-    const { ready, release } = this.#writes.reserve();
-    await ready;
+    const release = await this.#writes.acquire();
     const appended: Appended = { partitions: new Set(), ids: [], duplicates: [] };
     const aborted = (): void => {
       this.#undo(appended);

@@ -10,7 +10,7 @@
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Clock } from '../../../core/hooks/steps.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 
 /** The maximum number of pending waits. More are rejected. */
 export const WAITS_MAX = 100_000;

@@ -9,8 +9,8 @@
 import type { Observable } from 'rxjs';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { StandardSchema } from '../../../core/kit/standard-schema.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Client } from '../client.ts';
 import { childOf, nameOf } from '../requests/path.ts';
 import { ChildrenCache } from './children-cache.ts';

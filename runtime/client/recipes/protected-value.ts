@@ -10,8 +10,8 @@
 
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Client } from '../client.ts';
 import { writeOnce } from '../requests/exactly-once.ts';
 import { childOf } from '../requests/path.ts';

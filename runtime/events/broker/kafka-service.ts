@@ -37,7 +37,7 @@ interface DataOwner {
   handlersFor(from: 'client', ask: ServeRequest): ApiHandlers;
 }
 
-export interface DoorOptions {
+export interface KafkaServiceOptions {
   readonly link: Link;
   readonly port: KafkaPort;
   /** The current owner, which may be replaced, or null while there is no owner. */
@@ -55,7 +55,7 @@ export class KafkaService {
   #owner: DataOwner | null = null;
   #data: ReadonlyMap<number, ServeRequest> = new Map();
 
-  constructor({ link, port, owner, log, intercept = (serve) => serve }: DoorOptions) {
+  constructor({ link, port, owner, log, intercept = (serve) => serve }: KafkaServiceOptions) {
     const relay = new ControllerRelay(link, () => void this.close());
     const dataKeys = new Set(DATA_APIS.map((name) => apis[name].key));
     const names = [...DATA_APIS, ...CONNECTION_APIS, ...port.relayed] as ApiName[];

@@ -6,17 +6,17 @@ import type { MessagePort } from 'node:worker_threads';
 import type { LinkOptions } from '../../kit/bus/message-bus.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
 import { describeError } from '../../kit/logger.ts';
-import type { DoorOptions, KafkaService } from './kafka-service.ts';
+import type { KafkaService, KafkaServiceOptions } from './kafka-service.ts';
 
 /** For both ends of the link to the controller: its clients bound what may queue up there. */
-export const DOOR_LINK: Partial<LinkOptions> = { queueBytesMax: Number.POSITIVE_INFINITY };
+export const LISTENER_LINK: Partial<LinkOptions> = { queueBytesMax: Number.POSITIVE_INFINITY };
 
 /** Never rejects. @param messages  the link to the controller. @returns null: it cannot be opened, and the log says why */
 export async function openListener(
   messages: MessagePort,
-  options: Omit<DoorOptions, 'link'>,
+  options: Omit<KafkaServiceOptions, 'link'>,
 ): Promise<KafkaService | null> {
-  const link = openPortLink(messages, DOOR_LINK);
+  const link = openPortLink(messages, LISTENER_LINK);
   try {
     const { KafkaService } = await import('./kafka-service.ts');
     return new KafkaService({ link, ...options });

@@ -19,7 +19,7 @@ class PartitionOwners implements LinkService {
   readonly #replica: number;
   readonly #services: OwnerService[] = [];
   readonly #pins = new PartitionPins();
-  #door: Promise<KafkaService | null> | null = null;
+  #listener: Promise<KafkaService | null> | null = null;
 
   constructor(log: Log, replica: number) {
     this.#replica = replica;
@@ -30,7 +30,7 @@ class PartitionOwners implements LinkService {
     const log = this.#log;
     if (kafka !== null) {
       const owner = (): Broker | null => this.#services.at(-1)?.broker ?? null;
-      this.#door = openListener(port, { port: kafka, owner, log });
+      this.#listener = openListener(port, { port: kafka, owner, log });
       return;
     }
     const warn = (text: string): void => log('warn', text);
@@ -45,7 +45,7 @@ class PartitionOwners implements LinkService {
 
   /** Disconnects Kafka clients, and closes all partitions with their files synced. */
   async close(): Promise<void> {
-    await (await this.#door)?.close();
+    await (await this.#listener)?.close();
     await Promise.all(this.#services.map((service) => service.close()));
   }
 }

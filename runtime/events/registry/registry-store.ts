@@ -20,7 +20,7 @@ import {
   type Subject,
 } from '../../../core/events/registry/registry-state.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { parentsOf, type Znodes, type ZnodeValue } from '../shared/znodes.ts';
 
 const ROOT = '/threadkeeper/registry';

@@ -3,7 +3,7 @@
 import { CheckedTree, EMPTY_HEAD, type Head, type RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import type { KeyRange, OrderedStore } from '../../../core/events/store/ordered-store.ts';
 import type { TreeCache } from '../../../core/events/store/store-cache.ts';
-import { SerialQueue } from '../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 
 /** Keeps numbered records. The store makes one asynchronous call at a time, and may read during any of them. */
 export interface Engine {

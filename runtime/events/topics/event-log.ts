@@ -21,6 +21,7 @@ import type { NamedSettings, TopicSettings } from '../../../core/events/topics/t
 import type { EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
+import { SerialQueues } from '../../../core/kit/serial-queue.ts';
 import type { DamagedPartition, EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts';
@@ -103,8 +104,8 @@ export class EventLog implements EventLogAccess {
   readonly #producerIds: ProducerIds;
   readonly #transactions: Transactions;
   readonly #placement: OwnerPlacement;
-  /** By topic, the last opening, or deletion (null). The next one waits for it. */
-  readonly #opening = new Map<string, Promise<TopicLog | null>>();
+  /** By topic: openings, deletions and added partitions. */
+  readonly #changes = new SerialQueues<string>();
   readonly #uses = new TopicUses();
   readonly #intakes = new TopicUses();
   readonly #topics = new Map<string, TopicLog>();
@@ -206,14 +207,7 @@ export class EventLog implements EventLogAccess {
    * @throws RangeError for an invalid name, an unknown topic, or a partition count that differs from the topic's
    */
   openTopic(name: string, settings?: NamedSettings): Promise<TopicLog> {
-    // A failure of the previous call must not fail this one.
-    const open = (): Promise<TopicLog> => this.#open(name, settings, this.#topics.get(name) ?? null);
-    const opening = (this.#opening.get(name) ?? Promise.resolve(null)).then(open, open);
-    this.#opening.set(name, opening);
-    opening.catch(() => {
-      if (this.#opening.get(name) === opening) this.#opening.delete(name);
-    });
-    return opening;
+    return this.#changes.run(name, () => this.#open(name, settings, this.#topics.get(name) ?? null));
   }
 
   /** Opens a topic. Returns null if it does not exist, or is deleted while opening. */
@@ -490,11 +484,7 @@ export class EventLog implements EventLogAccess {
   /** Runs alone: later openings of the topic wait for it. A topic that it does not close stays open. */
   async #alone(name: string, act: (open: TopicLog | null) => Promise<void>): Promise<void> {
     checkName('topic', name);
-    const before = this.#opening.get(name) ?? Promise.resolve(null);
-    const acting = before.catch(() => null).then(act);
-    const after = (): TopicLog | null => this.#topics.get(name) ?? null;
-    this.#opening.set(name, acting.then(after, after));
-    await acting;
+    await this.#changes.run(name, () => act(this.#topics.get(name) ?? null));
   }
 
   /** A pipeline must start again after somebody has added partitions, although its options name the earlier number. */

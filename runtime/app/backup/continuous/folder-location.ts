@@ -12,9 +12,9 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { lacksHardLinks, systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { makeSubdirectory, nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { BackupError } from '../folder.ts';
 import type { Location, StoredHead } from './location.ts';
 

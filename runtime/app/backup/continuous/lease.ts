@@ -7,8 +7,8 @@
 
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { BackupError } from '../folder.ts';
 import { type ClockReading, dateMoments, readClock, type TakenAt } from './backup-clock.ts';
 import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim.ts';

@@ -48,7 +48,7 @@ export class KafkaController implements Cluster {
   readonly #relayed: readonly string[];
   readonly #serve: ServeRequest;
   readonly #advertised: { readonly host: string; readonly port: number | null } | null;
-  readonly #doors = new Map<number, LinkedListener>();
+  readonly #listeners = new Map<number, LinkedListener>();
   /** Ports that the system chose, which later threads use again. */
   readonly #ports = new Map<number, number>();
   /** By replica, when its port closed last. */
@@ -71,13 +71,13 @@ export class KafkaController implements Cluster {
       if (serve === undefined) throw new RefusedRequestError(`API key ${request.header.key} is not served`);
       return serve(request, context);
     });
-    this.#stopWatching = hosts.onChange(() => this.#openDoors());
-    this.#openDoors();
+    this.#stopWatching = hosts.onChange(() => this.#openListeners());
+    this.#openListeners();
   }
 
   /** A replica's open port, or null. */
   portOf(replica: number): number | null {
-    return this.#doors.get(replica)?.port ?? null;
+    return this.#listeners.get(replica)?.port ?? null;
   }
 
   /** By replica, those that are open. */
@@ -109,7 +109,7 @@ export class KafkaController implements Cluster {
   /** Resolves once every live replica listens, or has said why it cannot. */
   async settled(): Promise<void> {
     const isSettled = (): boolean => {
-      return [...this.#doors.values()].every(({ port, problem }) => port !== null || problem !== null);
+      return [...this.#listeners.values()].every(({ port, problem }) => port !== null || problem !== null);
     };
     while (!isSettled())
       await new Promise<void>((resolve) => {
@@ -121,29 +121,29 @@ export class KafkaController implements Cluster {
   close(): void {
     this.#isClosed = true;
     this.#stopWatching();
-    for (const { link } of this.#doors.values()) link.close();
+    for (const { link } of this.#listeners.values()) link.close();
   }
 
-  #openDoors(): void {
+  #openListeners(): void {
     if (this.#reopening !== null) clearTimeout(this.#reopening);
     this.#reopening = null;
     if (this.#isClosed) return;
     const { endpoints, hosts, clusterId } = this.#options;
     for (const replica of hosts.live()) {
       const endpoint = endpoints.find(({ broker }) => broker === replica);
-      if (endpoint === undefined || this.#doors.has(replica)) continue;
+      if (endpoint === undefined || this.#listeners.has(replica)) continue;
       const port = this.#ports.get(replica) ?? endpoint.port;
       const link = hosts.openListener(replica, { ...endpoint, port, clusterId, relayed: this.#relayed });
-      if (link !== null) this.#serveDoor(replica, link);
+      if (link !== null) this.#serveListener(replica, link);
     }
   }
 
-  #serveDoor(replica: number, link: Link): void {
-    this.#doors.set(replica, { link, port: null, problem: null });
+  #serveListener(replica: number, link: Link): void {
+    this.#listeners.set(replica, { link, port: null, problem: null });
     const onState = (state: RelayedState): void => {
-      if (this.#doors.get(replica)?.link !== link) return;
+      if (this.#listeners.get(replica)?.link !== link) return;
       if (this.portOf(replica) !== null) this.#closedAtMs.set(replica, monotonicMs());
-      this.#doors.set(replica, { link, ...state });
+      this.#listeners.set(replica, { link, ...state });
       if (state.port !== null) this.#ports.set(replica, state.port);
       this.#onState();
     };
@@ -153,9 +153,9 @@ export class KafkaController implements Cluster {
       onState,
       onDown: () => {
         if (this.portOf(replica) !== null) this.#closedAtMs.set(replica, monotonicMs());
-        if (this.#doors.get(replica)?.link === link) this.#doors.delete(replica);
+        if (this.#listeners.get(replica)?.link === link) this.#listeners.delete(replica);
         this.#onState();
-        this.#reopening ??= setTimeout(() => this.#openDoors(), REOPEN_MS).unref();
+        this.#reopening ??= setTimeout(() => this.#openListeners(), REOPEN_MS).unref();
       },
     });
   }

@@ -30,7 +30,7 @@ import {
   groupRootPath,
   offsetPath,
 } from '../../../../core/events/topics/names.ts';
-import { SerialQueues } from '../../../kit/serial-queue.ts';
+import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { GroupOffsets, OffsetsOfGroups } from '../../topics/groups/group-offsets.ts';
 

@@ -7,7 +7,7 @@
 
 import type { ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';

@@ -21,7 +21,7 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { isError } from '../../../../core/kit/errors.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,

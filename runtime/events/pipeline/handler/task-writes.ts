@@ -8,7 +8,7 @@
 import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import { taskValueText } from '../../../../core/events/results/task-changes.ts';
 import type { ChunkPosition } from '../../../../core/events/streams/stream-notes.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { CallMain, MainCall } from './main-calls.ts';
 
 /** In characters of JSON. */

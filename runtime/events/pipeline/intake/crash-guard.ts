@@ -24,7 +24,7 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { updateJson, type Znodes } from '../../shared/znodes.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';

@@ -4,8 +4,8 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { retry } from '../../../kit/retry.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../shared/znodes.ts';
 

@@ -6,7 +6,7 @@
  *     heldFor   lasts for a whole move, across calls, and refuses everything that would write
  */
 
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 
 type Holder =
   | 'a reload'

@@ -8,7 +8,7 @@ import { RequestError, type RequestOptions } from '../../../../core/events/resul
 import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { merged } from '../../../../core/kit/merged.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';

@@ -30,9 +30,9 @@ import {
   StoreDamageError,
   StoreReadError,
 } from '../../../../core/events/store/ordered-store.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../kit/retry.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';

@@ -10,7 +10,7 @@ import {
   countExpired,
   isWorthCompacting,
 } from '../../../../core/events/log/partition/compaction.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { CompactionPass } from './compaction-pass.ts';
 import { type ErasedRecords, ErasePass, type EraseSelection } from './erase-pass.ts';
 import { quietly } from './partition-files.ts';

@@ -9,6 +9,7 @@
  * Batches are also durable once the owner's journal has them (broker/journal.ts). The next sync of the segment covers them again.
  */
 
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { FileSystem, SyncCallback } from '../../../ensemble/storage/file-system.ts';
 import { SyncFailedError } from '../segments/errors.ts';
 import type { Segment } from './segment.ts';
@@ -43,8 +44,7 @@ export class GroupSync {
   /** Changes of the directory so far, and those that are durable. */
   #names = 0;
   #durableNames = 0;
-  /** Resolves after the last sync; never rejects. */
-  #underWay: Promise<void> = Promise.resolve();
+  readonly #syncs = new SerialQueue();
   #next: Promise<void> | null = null;
   #failed: SyncFailedError | null = null;
   #syncing: Segment | null = null;
@@ -87,11 +87,8 @@ export class GroupSync {
    */
   sync(where?: 'pool'): Promise<void> {
     if (this.#failed !== null) return Promise.reject(this.#failed);
-    if (this.#next !== null) return this.#next;
-    const next = this.#underWay.then(() => this.#run(where));
-    this.#next = next;
-    this.#underWay = next.catch(() => undefined);
-    return next;
+    this.#next ??= this.#syncs.run(() => this.#run(where));
+    return this.#next;
   }
 
   /** What is not durable yet; null if there is nothing, or it takes a sync of the segment. */
@@ -127,13 +124,13 @@ export class GroupSync {
 
   /** Closes a segment that no longer grows, once no sync needs its descriptor. */
   release(segment: Segment): void {
-    if (this.#syncing === segment) this.#underWay = this.#underWay.then(() => segment.close());
+    if (this.#syncing === segment) void this.#syncs.run(() => segment.close());
     else segment.close();
   }
 
   /** Resolves after the last sync. */
   settled(): Promise<void> {
-    return this.#underWay;
+    return this.#syncs.settled();
   }
 
   async #run(where: 'pool' | undefined): Promise<void> {

@@ -22,6 +22,7 @@ import type {
   ReadEvents,
 } from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { decompressForeign } from '../../storage/records/batch-compression.ts';
@@ -139,7 +140,8 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   #assignments = 0;
   #reads = 0;
   #wasAssigned = false;
-  /** Assignments are carried out one after another. */
+  readonly #assigns = new SerialQueue();
+  /** The last assignment. */
   #assigning: Promise<void> = Promise.resolve();
   #failure: { readonly error: unknown } | null = null;
   #closed: Promise<void> | null = null;
@@ -170,7 +172,12 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   assign(partitions: readonly number[]): Promise<void> {
     this.#assigned = new Set(partitions);
     for (const partition of this.partitions) if (!this.#assigned.has(partition)) this.revoke(partition);
-    this.#assigning = this.#assigning.then(() => this.#revokeMoved()).then(() => this.#takeOver());
+    this.#assigning = this.#assigns.run(async () => {
+      // A member that has failed must not fence a working one.
+      if (this.#failure !== null) throw this.#failure.error;
+      await this.#revokeMoved();
+      await this.#takeOver();
+    });
     this.#wasAssigned = true;
     this.#tellChange();
     return this.#assigning;

@@ -24,7 +24,7 @@ export class GroupOffsets {
   readonly #onApplied: (partition: number, committed: CommittedOffset) => void;
   readonly #known = new Map<number, KnownOffset>();
   readonly #seeks = new Map<number, number>();
-  /** By partition, the last release. */
+  /** By partition, the last release. Not `SerialQueues`: a commit locks all its partitions with one promise. */
   readonly #releases = new Map<number, Promise<void>>();
   #accepted: Promise<void> = Promise.resolve();
 

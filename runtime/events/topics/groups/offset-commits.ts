@@ -13,7 +13,7 @@ import type { CommittedOffset } from '../../../../core/events/groups/group-state
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import { CommitPace } from './commit-pace.ts';
 import type { GroupOffsets } from './group-offsets.ts';

@@ -6,11 +6,12 @@
 
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
+import { backoffMs } from '../../../../core/kit/retry.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 
 const COUNTED_BYTES_MIN = 512;
 /** A slow handler fills the budget too, so only a standstill is reported. */
-const REPORT_AFTER_MS = 10_000;
+const REPORT_AFTER = { delayMs: 10_000, maxDelayMs: 3_600_000 };
 
 export class UnsettledBytes {
   readonly #max: number;
@@ -20,7 +21,7 @@ export class UnsettledBytes {
   readonly #sizes = new Map<number, Map<number, number>>();
   #total = 0;
   #report: NodeJS.Timeout | null = null;
-  #reportAfterMs = REPORT_AFTER_MS;
+  #reports = 0;
 
   /** @param onRoom  it was full, and no longer is */
   constructor(max: number, warn: (text: string) => void, onRoom: () => void) {
@@ -79,7 +80,11 @@ export class UnsettledBytes {
   #reportStandstill(): void {
     const held = `events that are running, waiting or parked take ${this.#total} bytes, and unsettledBytesMax is ${this.#max}`;
     this.#warn(`no further events were read for ${this.#reportAfterMs / 1000} seconds: ${held}`);
-    // Handlers that always take this long must not fill the log.
-    this.#reportAfterMs = Math.min(2 * this.#reportAfterMs, 3_600_000);
+    this.#reports += 1;
+  }
+
+  /** Handlers that always take this long must not fill the log. */
+  get #reportAfterMs(): number {
+    return backoffMs(REPORT_AFTER, this.#reports + 1);
   }
 }

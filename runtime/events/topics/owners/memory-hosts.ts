@@ -9,14 +9,14 @@ import { openPortLink } from '../../../kit/bus/port-link.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Broker } from '../../broker/broker.ts';
-import type { DoorOptions, KafkaService } from '../../broker/kafka-service.ts';
-import { DOOR_LINK, openListener } from '../../broker/open-listener.ts';
+import type { KafkaService, KafkaServiceOptions } from '../../broker/kafka-service.ts';
+import { LISTENER_LINK, openListener } from '../../broker/open-listener.ts';
 import { OwnerService } from '../../broker/owner-service.ts';
 import { memoryFileSystem } from '../../storage/segments/memory-file-system.ts';
 import { liveOf, type OwnerEnsemble, type OwnerHosts } from './owner-hosts.ts';
 
 /** What a test ensemble brings along. */
-export interface MemoryParts extends Pick<DoorOptions, 'intercept'> {
+export interface MemoryParts extends Pick<KafkaServiceOptions, 'intercept'> {
   /** Default: an empty one. */
   readonly files?: FileSystem;
 }
@@ -24,7 +24,7 @@ export interface MemoryParts extends Pick<DoorOptions, 'intercept'> {
 export function memoryHosts(ensemble: OwnerEnsemble, log: Log, parts: MemoryParts = {}): OwnerHosts {
   const { files = memoryFileSystem(), intercept } = parts;
   const services = new Map<number, OwnerService>();
-  const doors = new Map<number, Promise<KafkaService | null>>();
+  const listeners = new Map<number, Promise<KafkaService | null>>();
   // A replica that looks for a leader still has its memory.
   const endDead = (): void => {
     const alive = new Set(ensemble.state.replicas.filter(({ isAlive }) => isAlive).map(({ id }) => id));
@@ -32,7 +32,7 @@ export function memoryHosts(ensemble: OwnerEnsemble, log: Log, parts: MemoryPart
       if (alive.has(replica)) continue;
       services.delete(replica);
       service.abandon();
-      void doors.get(replica)?.then((door) => door?.close());
+      void listeners.get(replica)?.then((listener) => listener?.close());
     }
   };
   return {
@@ -54,8 +54,8 @@ export function memoryHosts(ensemble: OwnerEnsemble, log: Log, parts: MemoryPart
       if (!liveOf(ensemble).includes(replica)) return null;
       const owner = (): Broker | null => services.get(replica)?.broker ?? null;
       const { port1, port2 } = makeLinkPorts();
-      doors.set(replica, openListener(port2, { port, owner, log, intercept }));
-      return openPortLink(port1, DOOR_LINK);
+      listeners.set(replica, openListener(port2, { port, owner, log, intercept }));
+      return openPortLink(port1, LISTENER_LINK);
     },
   };
 }

@@ -9,7 +9,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { KafkaPort } from '../../../ensemble/security/kafka-port.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import { openPortLink } from '../../../kit/bus/port-link.ts';
-import { DOOR_LINK } from '../../broker/open-listener.ts';
+import { LISTENER_LINK } from '../../broker/open-listener.ts';
 
 export interface OwnerHosts {
   /** Replicas that can own partitions now. */
@@ -51,7 +51,7 @@ export function threadHosts(ensemble: OwnerEnsemble): OwnerHosts {
     },
     openListener: (replica, kafka) => {
       const port = ensemble.openOwnerPort(replica, kafka);
-      return port === null ? null : openPortLink(port, DOOR_LINK);
+      return port === null ? null : openPortLink(port, LISTENER_LINK);
     },
   };
 }

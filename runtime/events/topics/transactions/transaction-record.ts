@@ -15,7 +15,7 @@ import {
 } from '../../../../core/events/kafka/transactions/transactional-producer.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { ZnodeValue } from '../../shared/znodes.ts';
 

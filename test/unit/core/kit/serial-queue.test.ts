@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { SerialQueue, SerialQueues } from '../../../../runtime/kit/serial-queue.ts';
+import { SerialQueue, SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const serial = suite('kit/serial-queue');

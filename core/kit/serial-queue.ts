@@ -1,5 +1,6 @@
-/** Runs asynchronous tasks one at a time, in the order of the calls. It has no bound: callers wait for their tasks. */
+/** The one serial queue. It is in `core/` so that plugins can use it too. */
 
+/** Runs asynchronous tasks one at a time, in the order of the calls. It has no bound: callers wait for their tasks. */
 export class SerialQueue {
   #last: Promise<void> = Promise.resolve();
   #size = 0;
@@ -27,6 +28,13 @@ export class SerialQueue {
     this.#size += 1;
     this.#last = new Promise<void>((resolve) => (release = resolve)).then(this.#onSettled);
     return { ready, release };
+  }
+
+  /** Waits for the earlier tasks, like a lock. @returns a function that lets the next one start */
+  async acquire(): Promise<() => void> {
+    const { ready, release } = this.reserve();
+    await ready;
+    return release;
   }
 
   /** Resolves once the tasks queued so far have ended. Never rejects. */
