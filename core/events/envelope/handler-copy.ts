@@ -41,7 +41,9 @@ function copyOf(value: unknown, depth: number, seen: Map<object, unknown> | null
     }
     return list;
   }
-  if (prototype !== Object.prototype && prototype !== null) return copyOfBuiltIn(value, depth, seen);
+  // Another realm, such as Jest's sandbox, has its own `Object.prototype`.
+  const isPlain = prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+  if (!isPlain) return copyOfBuiltIn(value, depth, seen);
   const copy: Record<string, unknown> = { ...value };
   seen?.set(value, copy);
   for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyOf(copy[name], depth + 1, seen);

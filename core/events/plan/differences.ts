@@ -42,11 +42,11 @@ function compare(a: unknown, b: unknown, { key, depth, budget }: DiffContext): r
   );
 }
 
-/** Whether the value is an object as object literals and JSON create them. */
+/** Whether the value is an object as object literals and JSON create them, also in another realm, such as Jest's sandbox. */
 export function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null;
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
 function own(value: Readonly<Record<string, unknown>>, name: string): unknown {

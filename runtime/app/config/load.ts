@@ -273,9 +273,9 @@ function ensembleOrigins(
   return Object.fromEntries(Object.keys(ENSEMBLE_SETTINGS).map((key) => [`ensemble.${key}`, originOf(key)]));
 }
 
-/** Skips instances of classes: a program may pass them in options and keep using them. */
+/** Skips instances of classes, and objects of a test's sandbox: a program may pass them in options and keep using them. */
 function deepFreeze<Value>(value: Value): Value {
-  if ((Array.isArray(value) || isPlain(value)) && !Object.isFrozen(value)) {
+  if ((Array.isArray(value) || (isPlain(value) && value instanceof Object)) && !Object.isFrozen(value)) {
     Object.freeze(value);
     for (const inner of Object.values(value)) deepFreeze(inner);
   }

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm';
 import { copyForHandler } from '../../../../../core/events/envelope/handler-copy.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -29,6 +30,12 @@ t('functions and instances of classes stay as they are, and a cycle stays a cycl
   data.both.push(data, data);
   const copy = copyOf(data);
   assert.ok(copy !== data && copy.save === data.save && copy.url === data.url && copy.both[1] === copy);
+});
+
+t('an object of another realm is copied too', () => {
+  const data: { n: number } = runInNewContext('({ n: 1 })');
+  copyOf(data).n = 2;
+  assert.is(data.n, 1);
 });
 
 t.run();

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm';
 import { differences, isSame } from '../../../../../core/events/plan/differences.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -33,6 +34,10 @@ t('inherited names and cycles cause no problems', () => {
     return round;
   };
   assert.is(isSame(circle(), circle()), false);
+});
+
+t('an object of another realm is compared by its content', () => {
+  assert.equal(differences({ a: 1, b: 1 }, runInNewContext('({ a: 1, b: 2 })')), ['b']);
 });
 
 t.run();
