@@ -25,6 +25,8 @@ import { noteRestore, readRestore, whatIsUndone } from './backup/last-restore.ts
 export const EVENTS_FOLDER = 'events';
 
 export interface DataDirectories {
+  /** Aborted, with the cause, once the only data directory is found deleted. */
+  readonly deleted: AbortSignal;
   placeOf(id: PeerId): ReplicaDirectories;
   release(): void;
 }
@@ -35,10 +37,7 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
   const release = (): void => {
     for (const directory of new Set(opened.values())) directory.release();
   };
-  const exitWith = (cause: string) => (): void => {
-    log('error', `${cause}; exiting immediately`);
-    process.exit(1);
-  };
+  const deleted = new AbortController();
   try {
     const places = placesOf(config);
     for (const place of places) {
@@ -48,11 +47,18 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
         log('warn', `restoring a backup: ${whatIsUndone(Date.parse(manifest.time))}`);
       });
       if (restored !== null) log('info', restored);
-      const onLost = exitWith(`another process has taken over ${place.path}`);
-      const deleted = `data directory ${place.path} or its lock was deleted, so new writes would be lost`;
+      const onLost = (): void => {
+        // Even an orderly stop would write to the other process's files.
+        log('error', `another process has taken over ${place.path}; exiting immediately`);
+        process.exit(1);
+      };
+      const onDeleted = (): void => {
+        const cause = `data directory ${place.path} or its lock was deleted, so new writes would be lost`;
+        log('error', `${cause}; the runtime stops`);
+        deleted.abort(new Error(`${cause}; the runtime has stopped`));
+      };
       // A replica with a directory of its own gets its history back from the others.
-      const onDeleted = places.length === 1 ? exitWith(deleted) : undefined;
-      const directory = openDataDirectory({ ...place, onLost, onDeleted });
+      const directory = openDataDirectory({ ...place, onLost, onDeleted: places.length === 1 ? onDeleted : undefined });
       for (const id of 'single' in place.layout ? [place.layout.single] : place.layout.replicas) {
         opened.set(id, directory);
       }
@@ -64,6 +70,7 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
     throw withAdvice(error);
   }
   return {
+    deleted: deleted.signal,
     placeOf(id) {
       const directory = opened.get(id);
       if (directory === undefined) throw new RangeError(`there is no replica ${id}`);

@@ -139,6 +139,12 @@ export class Ensemble {
     });
     this.supervisor = supervisor;
     this.#ready = ready;
+    this.deleted?.addEventListener('abort', () => void this.close());
+  }
+
+  /** @internal Aborted once its data directory is found deleted. The ensemble then closes itself. */
+  get deleted(): AbortSignal | undefined {
+    return this.#directories?.deleted;
   }
 
   get config(): EnsembleConfig {

@@ -22,6 +22,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../core/hooks/topic-definition.ts';
+import { messageOf } from '../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
@@ -112,6 +113,8 @@ interface StartContext {
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
+  /** Gets the pipelines' warnings, instead of the console. */
+  readonly log?: Log;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
   readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
   /** Waits until the ensemble can be used. Default: no wait. */
@@ -125,6 +128,7 @@ export class Runtime extends Operations {
   /** Emits the ensemble's current state, then each change. Hot. Completes on close and never errors. */
   readonly state$: Observable<EnsembleState>;
   readonly #ensemble: Ensemble | ConnectedEnsemble;
+  readonly #deleted: AbortSignal | undefined;
   readonly #connect: Connect;
   /** The client for the runtime's own requests. */
   readonly #ownClient: () => ObservableClient;
@@ -159,6 +163,7 @@ export class Runtime extends Operations {
   constructor({ ensemble, connect, connectString, observe, inMemory, log, page, owners, backup }: RuntimeParts) {
     super();
     this.#ensemble = ensemble;
+    this.#deleted = isHere(ensemble) ? ensemble.deleted : undefined;
     this.#log = log;
     this.#entryPoints = [page];
     this.#backup = backup;
@@ -176,7 +181,7 @@ export class Runtime extends Operations {
         this.#own.claim(),
       ]);
       const znodes = clientZnodes(() => this.client());
-      const moves = await openingMoves(znodes, this.#ending.signal);
+      const moves = await openingMoves(znodes, log, this.#ending.signal);
       const firstOffset = restoreOf(replicas.config)?.firstOffset;
       const eventLog = await openEventLog({ ensemble: replicas, inMemory, log, znodes, firstOffset });
       await eventLog.followMoves(moves);
@@ -188,6 +193,14 @@ export class Runtime extends Operations {
     const { state$, end } = observe.observeEnsemble(ensemble);
     this.state$ = state$;
     this.#endState = end;
+    this.onDeleted(() => this.#abandon());
+  }
+
+  /** @internal Calls the listener if the data directory is deleted. The runtime then closes itself. */
+  onDeleted(listener: (cause: unknown) => void): void {
+    const deleted = this.#deleted;
+    if (deleted?.aborted) listener(deleted.reason);
+    else deleted?.addEventListener('abort', () => listener(deleted.reason));
   }
 
   get clientPorts(): readonly number[] {
@@ -276,6 +289,7 @@ export class Runtime extends Operations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
+    this.#deleted?.throwIfAborted();
     const name = topicName(topic);
     const writing = writeEvents(topic, events);
     const written = writing instanceof Promise ? await writing : writing;
@@ -295,6 +309,7 @@ export class Runtime extends Operations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    this.#deleted?.throwIfAborted();
     const writing = writeEvent(topic, event);
     const written = writing instanceof Promise ? await writing : writing;
     return await readReply(topic, await this.pipelines.request(topicName(topic), written, options));
@@ -318,7 +333,7 @@ export class Runtime extends Operations {
     return this.#pipelines !== null;
   }
 
-  /** Whether `stop` or `close` has been called. */
+  /** Whether `stop` or `close` has been called, or the data directory was deleted. */
   get isStopping(): boolean {
     return this.#ending.signal.aborted;
   }
@@ -465,7 +480,8 @@ export class Runtime extends Operations {
   /**
    * Like `close`, but finishes only running events and accepted requests: durable topics keep their backlog for the next
    * start. Use it on SIGTERM.
-   * @returns false if an event or a generator did not finish within `stopTimeoutMs`, or if the backup lacks the last moment
+   * @returns false if an event or a generator did not finish within `stopTimeoutMs`, if the backup lacks the last moment,
+   *   or if the data directory was deleted
    */
   stop(): Promise<boolean> {
     this.#closing ??= this.#close(this.#keepsBacklog ? 'stop' : 'drain');
@@ -486,6 +502,7 @@ export class Runtime extends Operations {
 
   /** @internal */
   protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    this.#deleted?.throwIfAborted();
     return await OPERATIONS[name].run(params, this);
   }
 
@@ -536,18 +553,20 @@ export class Runtime extends Operations {
 
   async #startPipelines(
     loaded: LoadedConfig,
-    { pipelines: wantsPipelines = true, onRunning }: StartContext,
+    { pipelines: wantsPipelines = true, onRunning, log: givenLog }: StartContext,
     znodes: ZnodesWithChildren,
   ): Promise<Pipelines> {
     const { config: whole, directory, file } = loaded;
-    const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }] = await Promise.all([
-      import('../events/pipeline/pipelines.ts'),
-      import('../events/shared/tree-access/client-tree.ts'),
-      import('./move/topic-places.ts'),
-      import('./local-topics.ts'),
-      // `close` needs this module; loading it then could fail for lack of file descriptors.
-      import('../kit/bus/control.ts'),
-    ]);
+    const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }, { pipelineSeams }] =
+      await Promise.all([
+        import('../events/pipeline/pipelines.ts'),
+        import('../events/shared/tree-access/client-tree.ts'),
+        import('./move/topic-places.ts'),
+        import('./local-topics.ts'),
+        import('../events/shared/seams.ts'),
+        // `close` needs this module; loading it then could fail for lack of file descriptors.
+        import('../kit/bus/control.ts'),
+      ]);
     const config = wantsPipelines ? whole : { ...whole, propagator: null, topics: {}, pipelines: [] };
     const eventLog: EventLogAccess = {
       topic: async (name, ...asked) => {
@@ -576,6 +595,7 @@ export class Runtime extends Operations {
     });
     return await startPipelines({
       ...(wantsPipelines ? { localTopics } : {}),
+      seams: pipelineSeams(givenLog),
       config,
       catalog: await this.#openCatalog(loaded, { znodes, wantsPipelines }),
       directory,
@@ -735,7 +755,18 @@ export class Runtime extends Operations {
     return leader;
   }
 
-  async #close(how: 'drain' | 'stop'): Promise<boolean> {
+  /** The replicas are gone, so nothing may wait for a commit, not even a stop that has begun already. */
+  #abandon(): void {
+    this.#backup?.abandon();
+    const ended = [this.#openLog?.close(), this.#pipelines?.close()];
+    for (const client of this.#clients) client.detach();
+    this.#closing ??= this.#close('abandon');
+    Promise.all([...ended, this.#closing]).catch((error) =>
+      this.#log('error', `the stop has failed: ${messageOf(error)}`),
+    );
+  }
+
+  async #close(how: 'drain' | 'stop' | 'abandon'): Promise<boolean> {
     // An earlier process may have left its last moment to this one, so the start must get that far.
     if (this.#backup?.hasBegun === false) {
       await Promise.race([this.#backup.begun, this.#beginning, pause(BEGIN_GRACE_MS, null, { ref: false })]);
@@ -744,11 +775,11 @@ export class Runtime extends Operations {
     // At once, so that nothing new starts.
     const ending = how === 'stop' ? this.#pipelines?.stop() : undefined;
     // Its producers could keep a drain from ever reaching the end of a topic.
-    if (how === 'drain') this.#kafka?.close();
+    if (how !== 'stop') this.#kafka?.close();
     const hasBegun = await Promise.race([this.#beginning, pause(BEGIN_GRACE_MS, false, { ref: false })]);
     // Other processes take over the generators while this one still handles its events.
     await this.#processes?.leave();
-    const isInTime = (await (ending ?? this.#pipelines?.drain())) ?? true;
+    const isInTime = (await (how === 'drain' ? this.#pipelines?.drain() : ending)) ?? true;
     // The entry points close last: running handlers may use them, and callers wait there for their replies.
     await Promise.all(this.#entryPoints.map((entryPoint) => entryPoint.close()));
     if (how === 'stop') this.#kafka?.close();
@@ -763,6 +794,7 @@ export class Runtime extends Operations {
     await Promise.all([...this.#clients].map((client) => client.close()));
     await this.#ensemble.close();
     this.#endState();
+    if (this.#deleted?.aborted) return false;
     return ((await this.#backup?.confirm()) ?? true) && isInTime;
   }
 }

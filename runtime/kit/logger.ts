@@ -43,6 +43,11 @@ export function recentLines(): readonly RecentLine[] {
   return recent;
 }
 
+export function keepLine({ level, source, text }: LogLine): void {
+  recent.push({ timeMs: wallMs(), level, source, text });
+  if (recent.length > RECENT_MAX) recent.shift();
+}
+
 const PINO_LEVELS: Readonly<Record<LogLevel, number>> = Object.freeze({ info: 30, warn: 40, error: 50 });
 
 let format: LogFormat = 'text';
@@ -62,9 +67,7 @@ export function createLog(source: string): Log {
 
 /** @param output  Default: stderr */
 export function writeLog(line: LogLine, output: 'log' | 'error' = 'error'): void {
-  const { level, source, text } = line;
-  recent.push({ timeMs: wallMs(), level, source, text });
-  if (recent.length > RECENT_MAX) recent.shift();
+  keepLine(line);
   console[output](withoutEscapes(format === 'json' ? jsonLine(line) : textLine(line)));
 }
 

@@ -72,7 +72,7 @@ t('in the ES module mode of Jest, a runtime on disk keeps its state over a resta
     const pipelines = [{ name: 'p', topic: 'in', handler: { use } }];
     test.each([1, 2])('start %i', async (count) => {
       const runtime = await start({ config: { ensemble: { replicas: 1, clientPort: 0 }, propagator: 'log', pipelines } });
-      expect(await runtime.request('in', { type: 'x', subject: 'a' }).finally(() => runtime.close())).toBe(count);
+      expect(await runtime.request('in', { type: 'x', partitionkey: 'a' }).finally(() => runtime.close())).toBe(count);
     });`;
   writeFileSync(resolve(project.path, 'disk.test.mjs'), test);
   const output = await run('node_modules/.bin/jest', ['--testRegex', 'disk.test.mjs', ...PATIENCE], {

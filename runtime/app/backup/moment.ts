@@ -157,6 +157,9 @@ export class MomentKeeper {
     this.#id = randomUUID();
     // A snapshot contains txns up to the time at which it was completed, so only earlier ones are safe.
     const snapshots = listFiles(nodeFileSystem, historyOf(placeOf(config, keeper)).snapshots, 'snapshot');
+    // Before any folder is created: that would bring back a deleted data directory, and prevent its restore.
+    const [oldest] = snapshots;
+    if (oldest === undefined) throw new TryAgain(`replica ${keeper} has no snapshot`);
     const links = this.#folderIn(join(config.dataDir, EVENTS_FOLDER));
     const timeMs = wallMs();
     const replicas = await this.#meet(serving, links);
@@ -164,7 +167,7 @@ export class MomentKeeper {
     const pinned = pinnedPartitions(wanted, replicas);
     const events = pinned.flatMap((one) => one.files);
     const zxid = await this.#zxidOf(replicas, serving);
-    const history = await this.#pinHistory(keeper, { snapshots, zxid, signal });
+    const history = await this.#pinHistory(keeper, { snapshots, oldest, zxid, signal });
     const { origin, files } = this.#pinOwnFiles();
     const lossy = wanted.filter(({ losses }) => losses.length > 0).slice(0, DAMAGED_MAX);
     const damaged = lossy.map(({ topic, index }) => `${topic}/${index}`);
@@ -214,12 +217,15 @@ export class MomentKeeper {
   /** One replica's snapshots and logs, for the directory of each replica: all of them start with the same history. */
   async #pinHistory(
     keeper: PeerId,
-    { snapshots, zxid, signal }: { snapshots: readonly NamedFile[]; zxid: Zxid; signal: AbortSignal },
+    {
+      snapshots,
+      oldest,
+      zxid,
+      signal,
+    }: { snapshots: readonly NamedFile[]; oldest: NamedFile; zxid: Zxid; signal: AbortSignal },
   ): Promise<readonly MomentFile[]> {
     const { config } = this.#source;
     const place = placeOf(config, keeper);
-    const [oldest] = snapshots;
-    if (oldest === undefined) throw new TryAgain(`replica ${keeper} has no snapshot`);
     while ((await this.#positionIn(keeper, zxid)).durableZxid < zxid) await pause(POLL_MS, undefined, { signal });
     signal.throwIfAborted();
     const listed = listFiles(nodeFileSystem, historyOf(place).logs, 'log').filter((log) => log.zxid <= zxid);

@@ -30,7 +30,7 @@ import { type Config, withStoredNames } from '../../events/pipeline/config/pipel
 import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/lifecycle/catalog-access.ts';
 import { Pauses } from '../../events/pipeline/lifecycle/pauses.ts';
 import { EventZnodes } from '../../events/shared/event-znodes.ts';
-import { type Seams, SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import { type Seams, seamsWith } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedSignal } from '../../kit/shared-abort.ts';
@@ -74,11 +74,7 @@ export class PipelineCatalog implements CatalogAccess {
   #config: Config;
 
   constructor(options: CatalogOptions) {
-    const log = {
-      info: (text: string) => options.log('info', text),
-      warn: (text: string) => options.log('warn', text),
-    };
-    const seams = { ...SYSTEM_SEAMS, log };
+    const seams = seamsWith(options.log);
     this.#options = { ...options, seams };
     this.#config = options.config;
     this.#znodes = new EventZnodes(options.znodes, seams, options.signal);

@@ -53,6 +53,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     const opened = await (join ? openInTurn(standby, start, stopped) : openOn(standby, start));
     if (opened === null) return ExitCode.ok;
     const { runtime, begun } = opened;
+    runtime.onDeleted(() => process.exit(ExitCode.failure));
     const [hasBegun] = await Promise.all([
       Promise.race([begun.then(() => true), stopped.then(() => false)]),
       pipelines && import('../../events/pipeline/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),

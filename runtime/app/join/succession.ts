@@ -16,6 +16,7 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { messageOf } from '../../../core/kit/errors.ts';
 import { AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { type DirectoryLock, lockDirectory } from '../../ensemble/storage/directory-lock.ts';
@@ -318,6 +319,8 @@ export class Succession {
     try {
       // The caller's signal is for the join, which may be long over.
       const { runtime, begun } = await openLoaded(loaded, threads, { ...start, signal: this.leaving });
+      // Calls would otherwise wait for the next owner, and fail without the cause.
+      runtime.onDeleted((cause) => this.link.close(messageOf(cause)));
       const accepting = begun.then(async () => {
         await acceptGuests(runtime, this.#folder, this.log).catch(async (error: unknown) => {
           await runtime.close();

@@ -19,7 +19,7 @@ import { asError, ConfigError } from '../../../core/kit/errors.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
-import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import { seamsWith } from '../../events/shared/seams.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { userName } from '../../kit/user-name.ts';
@@ -435,7 +435,7 @@ interface OpenOptions extends Omit<LiveConfigOptions, 'znodes' | 'author' | 'now
 export async function openLiveConfig({ znodes, signal, ...options }: OpenOptions): Promise<LiveConfig> {
   const live = new LiveConfig({
     ...options,
-    znodes: new EventZnodes(znodes, SYSTEM_SEAMS, signal),
+    znodes: new EventZnodes(znodes, seamsWith(options.log), signal),
     author: userName(),
     nowMs: wallMs,
   });

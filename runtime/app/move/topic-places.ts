@@ -25,7 +25,7 @@ import { DRAIN_TIMEOUT_MS } from '../../events/pipeline/lifecycle/lifecycle.ts';
 import type { HoldOptions } from '../../events/pipeline/maintenance/maintenance.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
-import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import { seamsWith } from '../../events/shared/seams.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
 import type { Log } from '../../kit/logger.ts';
 
@@ -52,7 +52,7 @@ export class TopicPlaces {
   constructor(options: TopicPlacesOptions) {
     this.origin = options.origin;
     this.#options = options;
-    this.#znodes = new EventZnodes(options.znodes, SYSTEM_SEAMS, options.signal);
+    this.#znodes = new EventZnodes(options.znodes, seamsWith(options.log), options.signal);
   }
 
   read(): Promise<TopicMoves> {

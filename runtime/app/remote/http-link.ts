@@ -269,8 +269,8 @@ export class HttpLink {
     });
   }
 
-  close(): void {
-    this.#closing.abort(new RuntimeConnectionError('CLOSED', 'the connection to the runtime is closed'));
+  close(why = 'the connection to the runtime is closed'): void {
+    this.#closing.abort(new RuntimeConnectionError('CLOSED', why));
     for (const agent of Object.values(this.#agents)) agent.destroy();
   }
 

@@ -1,16 +1,17 @@
 /** Reads and changes the znode that says which side has each moved topic. */
 
 import { encodeMoves, MOVES_PATH, parseMoves, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
+import type { Log } from '../../kit/logger.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts';
-import { SYSTEM_SEAMS } from '../shared/seams.ts';
+import { seamsWith } from '../shared/seams.ts';
 
 export async function readMoves(znodes: Pick<EventZnodes, 'read'>): Promise<TopicMoves> {
   return parseMoves((await znodes.read(MOVES_PATH))?.data ?? new Uint8Array());
 }
 
 /** For an event log that is not open yet. Waits for the ensemble until the signal aborts. */
-export function openingMoves(znodes: ZnodesWithChildren, signal: AbortSignal): Promise<TopicMoves> {
-  return readMoves(new EventZnodes(znodes, SYSTEM_SEAMS, signal));
+export function openingMoves(znodes: ZnodesWithChildren, log: Log, signal: AbortSignal): Promise<TopicMoves> {
+  return readMoves(new EventZnodes(znodes, seamsWith(log), signal));
 }
 
 /** Writes only if something changes. @param change  is called again if another process writes first */

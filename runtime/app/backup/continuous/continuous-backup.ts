@@ -11,6 +11,7 @@ import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-repor
 import type { BackupCredentials, BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
 import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
+import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
@@ -114,11 +115,18 @@ export class ContinuousBackup {
     this.#hasGuests = hasGuests;
   }
 
+  /** Sends nothing more, so that a deleted data directory never becomes the newest moment. The lease expires, as after a crash. */
+  abandon(): void {
+    this.#stopping.abort();
+    this.#closed.abort();
+  }
+
   /** Sends the last moment, and releases the lease. Never rejects. */
   async close(): Promise<void> {
     this.#stopping.abort();
     if (await this.#hasGuests?.()) this.#outcome = 'handedOver';
-    else if (!this.hasBegun || !(await this.#sendLastMoment())) this.#outcome = 'incomplete';
+    else if (!this.hasBegun || this.#closed.signal.aborted || !(await this.#sendLastMoment()))
+      this.#outcome = 'incomplete';
     this.#closed.abort();
     const ended = Promise.race([this.#thread?.worker.terminate(), pause(END_MS_MAX, null, { ref: false })]);
     await Promise.all([ended, this.#sending]);
@@ -227,6 +235,8 @@ export class ContinuousBackup {
       const { problem, isSuperseded, ...traffic } = await raceAbort(call(this.#thread.writer), this.#closed.signal);
       this.#traffic = traffic;
       if (!isSuperseded) return problem;
+      // A deleted directory only looks superseded, and its lock stops the runtime.
+      if (nodeFileSystem.list(this.#plan.dataDir).length === 0) return 'the data directory was deleted';
       // As for a lost directory lock: two processes must not run the same handlers.
       this.#log('error', `data directory ${this.#plan.dataDir}: ${problem}; exiting immediately`);
       process.exit(1);
