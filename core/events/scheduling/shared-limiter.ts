@@ -2,7 +2,8 @@
  * A named limiter: one concurrency and one rate for the calls of several pipelines, which take turns (E240, E241).
  *
  * A member that finds no room joins the waiting list. When there is room, `serve` offers it to the member that has waited longest,
- * which starts its calls at once or loses its place. Nothing is reserved, so a pipeline that is paused or has no slot holds up nobody.
+ * which starts its calls at once or misses its turn. Nothing is reserved, so a pipeline that is paused or has no slot holds up nobody.
+ * It is first when it asks again.
  * All times are elapsed times.
  */
 
@@ -22,6 +23,8 @@ export type LimiterHold = 'concurrent' | 'perSecond' | 'paused' | 'missing';
 export interface LimiterMember {
   readonly running: number;
   isWaiting(): boolean;
+  /** Whether it could not use its last offer. */
+  hasMissedTurn(): boolean;
   /** How many calls it may start now. Ask only if one is ready: at 0, the member waits for an offer. */
   room(nowMs: number): number;
   onStarted(count: number, nowMs: number): void;
@@ -39,6 +42,7 @@ export class SharedLimiter {
   readonly #members = new Map<LimiterMember, () => void>();
   /** The longest wait first. */
   readonly #waiting = new Set<LimiterMember>();
+  readonly #missed = new Set<LimiterMember>();
   #offer: { readonly member: LimiterMember; room: number } | null = null;
   #limits: Limits | null = null;
   #bucket: TokenBucket | null = null;
@@ -65,9 +69,11 @@ export class SharedLimiter {
     const member = {
       running: 0,
       isWaiting: (): boolean => this.#waiting.has(member),
+      hasMissedTurn: (): boolean => this.#missed.has(member),
       room: (nowMs: number): number => this.#roomOf(member, nowMs),
       onStarted: (count: number, nowMs: number): void => {
         this.#bucket?.take(count, nowMs);
+        this.#missed.delete(member);
         if (this.#offer?.member === member) this.#offer.room -= count;
         member.setRunning(member.running + count);
       },
@@ -86,6 +92,7 @@ export class SharedLimiter {
   leave(member: LimiterMember): void {
     member.setRunning(0);
     this.#members.delete(member);
+    this.#missed.delete(member);
     if (this.#waiting.delete(member)) this.#onChange();
   }
 
@@ -99,14 +106,17 @@ export class SharedLimiter {
 
   /** Offers all its room to the waiting members. @returns when to call it again, even without a change */
   serve(nowMs: number): number {
+    if (this.#limits === null || nowMs < this.pause.untilMs) this.#forgetMissedTurns();
     while (this.#waiting.size > 0 && this.#room(nowMs) > 0) {
       // With turns alone, the member with the slowest calls would end up with all the places.
       const share = Math.ceil((this.#limits?.concurrent ?? Infinity) / this.#waiting.size);
-      const member = [...this.#waiting].find(({ running }) => running < share);
+      const below = [...this.#waiting].filter(({ running }) => running < share);
+      const member = below.find((one) => this.#missed.has(one)) ?? below[0];
       if (member === undefined) break;
       const room = Math.min(share - member.running, Math.ceil(this.#room(nowMs) / this.#waiting.size));
       this.#offer = { member, room };
       this.#waiting.delete(member);
+      this.#missed.add(member);
       try {
         this.#members.get(member)?.();
       } finally {
@@ -115,6 +125,14 @@ export class SharedLimiter {
     }
     if (this.#waiting.size === 0 || this.#places <= 0) return Infinity;
     return nowMs < this.pause.untilMs ? this.pause.untilMs : (this.#bucket?.nextMs(nowMs) ?? Infinity);
+  }
+
+  /** No turn comes soon, so nobody should keep a slot for one. */
+  #forgetMissedTurns(): void {
+    for (const member of this.#missed) {
+      this.#missed.delete(member);
+      this.#members.get(member)?.();
+    }
   }
 
   get #places(): number {

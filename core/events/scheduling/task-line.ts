@@ -20,8 +20,8 @@ export interface TaskSearch {
   /** Null closes the key. */
   firstOf(key: string, limiter: string | undefined): ReadyEntry | null;
   mayStart(key: string): boolean;
-  /** Whether the limiter lets a task start. Ask only for one that needs nothing else. */
-  hasRoom(limiter: string | undefined): boolean;
+  /** Whether the limiter lets the task start. Ask in the order of their ranks, and only for those that need nothing else. */
+  hasRoom(task: ReadyEntry): boolean;
   /** How many keys have calls running. */
   readonly busyKeys: number;
   readonly hasSlot: boolean;
@@ -120,13 +120,14 @@ export class LimiterLines {
   }
 
   first(search: TaskSearch): ReadyEntry | 'later' | null {
-    let best: ReadyEntry | null = null;
-    for (const [limiter, line] of this.#lines) {
+    const firsts: ReadyEntry[] = [];
+    for (const line of this.#lines.values()) {
       const next = line.first(search);
       if (next === 'later') return next;
-      if (next !== null && search.hasRoom(limiter)) best = earlier(best, next);
+      if (next !== null) firsts.push(next);
     }
-    return best;
+    if (firsts.length > 1) firsts.sort((a, b) => (a.at < b.at ? -1 : 1));
+    return firsts.find(search.hasRoom) ?? null;
   }
 }
 

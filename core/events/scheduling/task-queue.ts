@@ -77,20 +77,29 @@ export class TaskQueue {
   }
 
   peek(elapsedMs: number): ReadyEntry | null {
-    const { slots, firstIn, firstOf } = this.#options;
     this.nextMs = this.#limiter.nextMs(elapsedMs) ?? Infinity;
     this.heldBy = 'limits';
     if (this.#limiter.room(this.#calls, elapsedMs) <= 0) return null;
-    const hasSlot = this.#busy.size < slots;
-    this.heldBy = hasSlot ? null : 'slots';
+    const free = this.#options.slots - this.#busy.size;
+    this.heldBy = free > 0 ? null : 'slots';
+    return this.#search(free, elapsedMs);
+  }
+
+  /** A task that has missed its limiter's turn keeps a free slot from later tasks. Otherwise it might never have both (E242). */
+  #search(free: number, elapsedMs: number): ReadyEntry | null {
+    const { firstIn, firstOf, limiterOf } = this.#options;
+    const hasSlot = free > 0;
+    let kept = 0;
     const startMsOf = (key: string): number => {
       const startMs = hasSlot || this.#busy.has(key) ? this.#startMsOf(key, elapsedMs) : Infinity;
       if (startMs > elapsedMs) this.nextMs = Math.min(this.nextMs, startMs);
       return startMs;
     };
     const mayStart = (key: string): boolean => startMsOf(key) <= elapsedMs;
-    const hasRoom = (limiter: string | undefined): boolean => {
-      if (this.#options.limiterOf(limiter)?.room(elapsedMs) !== 0) return true;
+    const hasRoom = ({ key, limiter }: ReadyEntry): boolean => {
+      const shared = limiterOf(limiter);
+      if (shared?.room(elapsedMs) !== 0) return true;
+      if (shared.hasMissedTurn() && !this.#busy.has(key)) kept += 1;
       this.heldBy = 'limiter';
       return false;
     };
@@ -98,7 +107,8 @@ export class TaskQueue {
     const next = this.fair === null ? this.#lines.first(search) : this.fair.first(search, startMsOf, elapsedMs);
     if (this.fair?.isEmpty === false) this.heldBy ??= 'tenant';
     this.nextMs = next === 'later' ? elapsedMs : Math.min(this.nextMs, this.fair?.nextMs ?? Infinity);
-    return next === 'later' ? null : next;
+    if (next === 'later' || next === null) return null;
+    return hasSlot && kept >= free && !this.#busy.has(next.key) ? this.#search(0, elapsedMs) : next;
   }
 
   /** The task that `peek` has found last has started. */

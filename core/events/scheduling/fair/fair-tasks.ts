@@ -99,7 +99,7 @@ export class FairTasks {
         return startMs <= elapsedMs;
       };
       const next = this.#firstIn(lane, { ...search, mayStart });
-      if (next === 'later' || (next !== null && search.hasRoom(lane.limiter))) return next;
+      if (next === 'later' || (next !== null && search.hasRoom(next))) return next;
       if (next !== null) full.push(lane.limiter);
       else if (lane.work.hasOpenKeys) rotation.hold(lane, untilMs);
       else rotation.close(lane);
@@ -127,7 +127,7 @@ export class FairTasks {
       );
       for (const lane of lanes.sort((a, b) => a.place - b.place)) {
         const next = rotation.admit(lane, elapsedMs) ? this.#firstIn(lane, search) : null;
-        if (next === 'later' || (next !== null && search.hasRoom(lane.limiter))) return next;
+        if (next === 'later' || (next !== null && search.hasRoom(next))) return next;
       }
     }
     return null;

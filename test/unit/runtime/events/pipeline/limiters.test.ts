@@ -103,25 +103,41 @@ t("a task's limiter replaces the handler's; a wrong name fails, and a removed on
   await assert.rejects(reloadWith(rig, {}), /handler.limiter.*section "limiters", which has none/s);
 });
 
-t('tasks get their turns at a busy limiter if another limiter keeps a slot free for them', async () => {
-  const started: string[] = [];
-  const use = defineHandler({
-    name: 'mixed',
-    tasks: true,
-    create: (_, { clock }) => ({
-      handle: ({ id }) => ({ tasks: { job: { limiter: id.startsWith('api') ? 'api' : 'local' } } }),
-      runTask: ({ key }, { signal }) => clock.wait(started.push(key) && key.startsWith('api') ? 1 : 333, signal),
-    }),
-  });
-  const pipelines = [
-    { name: 'other', topic: 'in', handler: { use: () => {}, limiter: 'api' } },
-    { name: 'mixed', topic: 'in', handler: { use, concurrency: 3 } },
-  ];
-  const limiters = { api: { perSecond: 10, burst: 1 }, local: { concurrent: 2 } };
-  const rig = await PathRig.start({ handler: () => ({}), config: { limiters, pipelines } });
-  await rig.publish([...keys(20, 'api'), ...keys(40)]);
-  await rig.clock.advance(2050);
-  assert.is(started.filter((key) => key.startsWith('api')).length, 10);
-});
+for (const limits of [{}, { perTenant: {} }]) {
+  t(
+    `tasks without a limiter cannot starve those of a busy one, with the limits ${JSON.stringify(limits)}`,
+    async () => {
+      const started: string[] = [];
+      const use = defineHandler({
+        name: 'mixed',
+        tasks: true,
+        create: (_, { clock }) => ({
+          handle: ({ id }) => ({ tasks: { job: id.startsWith('api') ? { limiter: 'api' } : {} } }),
+          runTask: ({ key }, { signal }) => clock.wait(started.push(key) && key.startsWith('api') ? 1 : 333, signal),
+        }),
+      });
+      let isRefusing = false;
+      const other = (): void => {
+        if (isRefusing) throw new UnavailableError('429', { retryAfterMs: 60_000 });
+      };
+      const pipelines = [
+        { name: 'other', topic: 'in', handler: { use: other, limiter: 'api' } },
+        { name: 'mixed', topic: 'in', handler: { use, limits } },
+      ];
+      const limiters = { api: { perSecond: 10, burst: 1 } };
+      const rig = await PathRig.start({ handler: () => ({}), config: { limiters, pipelines } });
+      const startsIn = async (ms: number): Promise<string> => {
+        started.length = 0;
+        await rig.clock.advance(ms);
+        return started.map(([first]) => first).join('');
+      };
+      await rig.publish(keys(20, 'api/'));
+      await rig.publish(keys(60, 'k/'));
+      assert.is(await startsIn(2050), 'perTenant' in limits ? 'akkakkak' : 'akakakakak');
+      isRefusing = true;
+      assert.is(await startsIn(2000), 'kkkkkk', 'a paused limiter keeps no slot');
+    },
+  );
+}
 
 t.run();
