@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
-import { defineHandler } from 'threadkeeper/plugin';
+import { defineGenerator, defineHandler } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { storeEvent } from '../../core/events/state/record-format.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
@@ -542,6 +542,41 @@ t('a tenant is in no file after an erase by prefix, although its children keep c
     await runtime.stop();
   }
   assert.equal(filesWith(dataDir, mark), []);
+});
+
+t('an erase keeps the events that share records with its own in a backlog, also while no handler runs', async () => {
+  const [mark, handled] = [newMark(), [] as unknown[]];
+  const use = ({ data }: { readonly data?: unknown }): void => void handled.push(data);
+  const jobs = (limits: object) => [{ name: 'jobs', topic: 'jobs', handler: { use, limits } }];
+  const silent = defineGenerator({ name: 'silent', async *generate() {} });
+  const held = jobs({ perSecond: 0.0001, perTenant: {} });
+  const events = Array.from({ length: 200 }, (_, n) => ({
+    type: 'job',
+    partitionkey: `${n % 2 ? mark : 'b'}/${n}`,
+    data: n,
+  }));
+  const untilStored = (runtime: Runtime, count: number) =>
+    eventually(() => runtime.pipelines.status().pipelines[0]?.stored === count, { withinMs: 60_000 });
+  await during('packs', held, async (runtime) => {
+    await runtime.publish('jobs', events);
+    await untilStored(runtime, 199);
+  });
+  await during('packs', [{ name: 'jobs', topic: 'jobs', generator: silent }], async (runtime) => {
+    const { left } = await runtime.erase({ prefix: mark });
+    assert.match(JSON.stringify(left), 'jobs.state keeps events that were read ahead');
+  });
+  const dataDir = await during('packs', held, async (runtime) => {
+    await untilStored(runtime, 198);
+    await runtime.erase({ prefix: mark });
+  });
+  assert.equal(filesWith(dataDir, mark), []);
+  rmSync(join(dataDir, 'stores'), { recursive: true });
+  await during('packs', jobs({}), (runtime) => runtime.pipelines.drain('jobs'));
+  const kept = handled.map(Number).filter((n, at) => n % 2 === 0 || at >= 2);
+  assert.equal(
+    kept.sort((a, b) => a - b),
+    Array.from({ length: 100 }, (_, n) => 2 * n),
+  );
 });
 
 t.run();

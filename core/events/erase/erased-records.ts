@@ -9,6 +9,7 @@ import type { RecordView } from '../records/record-view.ts';
 import { deadLetterIn } from '../results/dead-letter.ts';
 import { keyOfReplyNote } from '../results/earlier-reply.ts';
 import type { KeyStore, StoredKey } from '../state/key-store.ts';
+import { eventTextsIn, lineCountOf } from '../state/packs.ts';
 import {
   deliveryIn,
   KEY_NOTE_KINDS,
@@ -18,6 +19,7 @@ import {
   type NoteChange,
   readStoreEvent,
   type StoreRecord,
+  usualKeyIn,
 } from '../state/record-format.ts';
 import { pageRange } from '../store/ordered-store.ts';
 
@@ -26,7 +28,12 @@ export type TopicContent =
   /** Pipelines may share a topic of dead letters. A letter has the name that its pipeline had at the time. */
   | { readonly type: 'letters'; readonly pipelines: readonly string[] }
   /** Only an operator knows which of its entries belong to a key, so they are listed, by their keys in the topic. */
-  | { readonly type: 'state'; readonly entries: readonly string[] };
+  | {
+      readonly type: 'state';
+      readonly entries: readonly string[];
+      /** No pipeline has taken the keys' events out of their packs, so other keys still need those. */
+      readonly keepsPacks?: boolean;
+    };
 
 /** How many keys an erase takes as a list, and counts for a prefix. */
 export const ERASE_KEYS_MAX = 100_000;
@@ -67,6 +74,11 @@ export function eventSelector(
   const entries = new Set(content.entries);
   return (event, isAborted) => {
     const stored = readStoreEvent(event);
+    if (stored?.type === 'waiting') {
+      if (content.keepsPacks === true && lineCountOf(stored.text ?? '') > 1) return false;
+      const theirs = eventTextsIn(stored.text).map((text) => usualKeyIn(text) ?? deliveryIn(text).key);
+      return theirs.filter((key) => erased.has(key) && select(key)).length > 0;
+    }
     if (stored !== null) return isOfKeys(stored, erased) && select(keyOfStored(stored));
     if (entries.has(event.partitionkey ?? '')) return true;
     // Aborted entries are not listed. No reader ever sees them, so a guess does no harm.
@@ -82,11 +94,10 @@ function isOfKeys(record: StoreRecord, keys: KeySelection): boolean {
   return keys.has(keyOfStored(record)) || (record.type === 'key' && keys.has(record.key.replace(OLDER_STATE, '')));
 }
 
-/** The key that a record of a pipeline's store belongs to. Null if it has none, like the tombstone of a waiting event. */
+/** The key that a key's record or a note belongs to. Null if it has none. */
 function keyOfStored(record: StoreRecord): string | null {
   if (record.type === 'key') return record.key;
-  if (record.type === 'note') return keyOfNote(record);
-  return record.text === null ? null : deliveryIn(record.text).key;
+  return record.type === 'note' ? keyOfNote(record) : null;
 }
 
 /** Notes of replies are named by a hash, and have the key in their text. */

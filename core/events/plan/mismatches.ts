@@ -9,6 +9,7 @@ import type { CloudEvent } from '../envelope/envelope.ts';
 import { readStateEvent, stateTopicOf } from '../operators/state-log.ts';
 import { deadLetterTopicOf } from '../results/dead-letter.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
+import { eventTextsIn } from '../state/packs.ts';
 import { readStoreEvent } from '../state/record-format.ts';
 import { isTaskNote } from '../tasks/task-record.ts';
 import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem } from './catalog.ts';
@@ -216,7 +217,7 @@ function countsOf(event: CloudEvent): StoreCounts | undefined {
   if (record?.type === 'note') return isTaskNote(record.name) ? WAITING_EVENT : undefined;
   // A propagator may keep records of its own there.
   if (record === null) return readStateEvent(event) === null ? undefined : OPERATOR_ENTRY;
-  if (record.type !== 'key') return WAITING_EVENT;
+  if (record.type !== 'key') return { ...WAITING_EVENT, waiting: eventTextsIn(record.text).length };
   const { state, timers, labels } = parseKeyRecord(record.text);
   if (state === undefined && timers.length === 0 && labels === undefined) return undefined;
   return {

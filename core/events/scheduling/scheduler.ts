@@ -25,7 +25,7 @@ import { CancelMarks } from './cancel-marks.ts';
 import { DueQueue } from './due-queue.ts';
 import type { Backlog } from './fair/backlog.ts';
 import { FairQueues } from './fair/fair-queues.ts';
-import { isAtGap, isBehindGap } from './fair/gap.ts';
+import { isAtGap, isBehindGap, isOnlyNew } from './fair/gap.ts';
 import type { Fairness } from './fair/ranks.ts';
 import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
 import { IndexPlan, type IndexPolicy, LONG_WAIT_MS } from './index-plan.ts';
@@ -506,6 +506,13 @@ export class Scheduler {
     event.isStoring = false;
     if (event.status === 'done') return;
     const queue = event.queue === null ? null : queueOf(event);
+    if (queue !== null && stored.rank !== undefined && this.#fair !== null && isOnlyNew(queue, event)) {
+      // The usual case of a backlog, and a shortcut for `FairQueues.unload`: the store is about to tell the event's lane.
+      queue.remove(event);
+      queue.mayHaveGap = queue.key !== null;
+      this.#counts.move(event, 'drop');
+      return this.#reschedule(queue);
+    }
     const wasQueued = (event.stored?.as ?? AS_DELAYED) !== AS_DELAYED;
     if (queue !== null && event.hasCredit) queue.credits -= 1;
     if (queue !== null && !wasQueued && stored.as !== AS_DELAYED) queue.lastStored = event;

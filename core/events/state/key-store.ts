@@ -27,6 +27,7 @@ import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
 import { BacklogIndex } from './backlog-index.ts';
 import { dueMsOf, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
+import { lineCountOf } from './packs.ts';
 import {
   AS_DELAYED,
   deliveryIn,
@@ -40,6 +41,7 @@ import {
   type StoreRecord,
   timelineGroupOf,
   type WaitingEntry,
+  type WaitingRecord,
 } from './record-format.ts';
 
 /** What an entry costs beside its characters. */
@@ -153,7 +155,7 @@ export class KeyStore {
   toCommit(wanted: readonly StoreRecord[]): StoreRecord[] {
     const records: StoreRecord[] = [];
     const lastNote = (name: string) => wanted.findLast((one) => one.type === 'note' && one.name === name);
-    for (const record of wanted) {
+    for (const record of this.backlog.toCommit(wanted, this.#mayBeRanked)) {
       if (record.type === 'key') this.#withReplaced(record, records);
       else if (record.type === 'waiting' || (record.text !== null && isTimelineNote(record.name))) records.push(record);
       // Nothing would remove the pieces of a note that the same commit replaces.
@@ -162,6 +164,9 @@ export class KeyStore {
     }
     return records;
   }
+
+  readonly #mayBeRanked = ({ partition, id }: Omit<WaitingEntry, 'text'>): boolean =>
+    id >= 0 && id < this.counts.nextId && (this.counts.partitions[partition]?.backlog?.events ?? 0) > 0;
 
   #withReplaced(record: Extract<StoreRecord, { type: 'key' }>, into: StoreRecord[]): void {
     const { key, partition } = record;
@@ -363,12 +368,13 @@ export class KeyStore {
     if (labels.status === 'failed') counts.failed = (counts.failed ?? 0) + sign;
   }
 
-  #applyWaiting({ partition, id, text }: Extract<StoreRecord, { type: 'waiting' }>): void {
+  #applyWaiting(record: WaitingRecord): void {
+    const { partition, id, text } = record;
+    const ranked = this.#mayBeRanked(record) ? this.backlog.textAt(record) : null;
+    if (text === null ? ranked !== null : hasRank(text)) return this.#applyRanked(record, ranked);
     const place = `${partition}/${idText(id)}`;
     const counts = this.#countsOf(partition);
-    const isNew = id >= this.counts.nextId;
-    const ranked = !isNew && counts.backlog?.events ? this.backlog.entry({ partition, id }) : null;
-    const before = isNew || ranked !== null ? null : this.#store.get(`w${place}`);
+    const before = id >= this.counts.nextId ? null : this.#store.get(`w${place}`);
     const isDelayed = text !== null && headOf(text).as === AS_DELAYED;
     this.counts.nextId = Math.max(this.counts.nextId, id + 1);
     if (before !== null) {
@@ -378,8 +384,6 @@ export class KeyStore {
       counts.delayed -= 1;
       counts.bytes -= ENTRY_BYTES + before.length;
     }
-    if (ranked !== null) this.#applyRanked(ranked, -1);
-    if (text !== null && hasRank(text)) return this.#applyRanked({ partition, id, text }, 1);
     if (!isDelayed) return this.#store.set(`q${place}`, text);
     this.#store.set(`w${place}`, text);
     this.#store.set(`x${JSON.stringify(deliveryIn(text).key)}${place}`, '');
@@ -388,14 +392,16 @@ export class KeyStore {
     counts.bytes += ENTRY_BYTES + text.length;
   }
 
-  #applyRanked(entry: WaitingEntry, sign: 1 | -1): void {
-    const counts = this.#countsOf(entry.partition);
-    const bytes = sign * (ENTRY_BYTES + entry.text.length);
+  #applyRanked(record: WaitingRecord, before: string | null): void {
+    const counts = this.#countsOf(record.partition);
     counts.backlog ??= { events: 0, bytes: 0 };
-    counts.backlog.events += sign;
+    const more = this.backlog.apply(record, before);
+    const bytes = more * ENTRY_BYTES + (record.text?.length ?? 0) - (before?.length ?? 0);
+    // Also above the ids of a pack's empty lines.
+    this.counts.nextId = Math.max(this.counts.nextId, record.id + lineCountOf(record.text ?? ''));
+    counts.backlog.events += more;
     counts.backlog.bytes += bytes;
     counts.bytes += bytes;
-    this.backlog[sign > 0 ? 'add' : 'remove'](entry);
   }
 
   #applyNote(note: NoteChange): void {

@@ -7,12 +7,13 @@
  *     threadkeeper.key        k/<partition>/<key>      the key's state and timers: see key-record.ts
  *     threadkeeper.note       n/<partition>/<name>     <expiresMs>:<text>
  *
- * Where tenants or priorities decide the order, a queued event ends with its priority and its stamp.
+ * Where tenants or priorities decide the order, a queued event ends with its priority and its stamp, and may share its record: see packs.ts.
  * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter arrives with a negative id.
  *
  * The data is a string with its numbers first, so that a restart can keep a million records without parsing them.
  */
 
+import { ownString } from '../../kit/own-string.ts';
 import type { Delivery } from '../contracts.ts';
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
@@ -114,9 +115,18 @@ export function timelineGroupOf(name: string): string {
 /** A null text removes the note. */
 export type NoteChange = Omit<Note, 'text'> & { readonly text: string | null };
 
+export interface WaitingRecord {
+  readonly type: 'waiting';
+  readonly partition: number;
+  readonly id: number;
+  readonly text: string | null;
+  /** The ids of the events with a rank that it removes. It is not stored. */
+  readonly ended?: readonly number[];
+}
+
 export type StoreRecord =
   | (NoteChange & { readonly type: 'note' })
-  | { readonly type: 'waiting'; readonly partition: number; readonly id: number; readonly text: string | null }
+  | WaitingRecord
   | {
       readonly type: 'key';
       readonly partition: number;
@@ -127,7 +137,8 @@ export type StoreRecord =
     };
 
 /** @throws TypeError, RangeError for an event that JSON cannot express */
-export function waitingText({ dueMs, as, seek, rank }: WaitingHead, { assignment: _, ...delivery }: Delivery): string {
+export function waitingText({ dueMs, as, seek, rank }: WaitingHead, pulled: Delivery): string {
+  const delivery = { ...pulled, assignment: undefined };
   const record = recordJsonOf(delivery.event) ?? null;
   if (rank !== undefined) return JSON.stringify([dueMs, as, seek, delivery, record, rank.priority, rank.stamp]);
   return JSON.stringify(record === null ? [dueMs, as, seek, delivery] : [dueMs, as, seek, delivery, record]);
@@ -167,6 +178,14 @@ export function isCleared({ text }: WaitingEntry, seek: number): boolean {
 export function deliveryIn(text: string): Delivery {
   const [, , , delivery, record = null] = JSON.parse(text);
   return record === null ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };
+}
+
+const USUAL_START = /^[^{]*\{"topic":"[^"\\]*","partition":\d+,"offset":\d+,"key":"([^"\\]*)"/;
+
+/** The key of an ordinary event from a topic, without parsing it. Undefined: ask `deliveryIn`. */
+export function usualKeyIn(text: string): string | undefined {
+  const key = USUAL_START.exec(text)?.[1];
+  return key && ownString(key);
 }
 
 export function storeEvent(record: StoreRecord, id: string): EventInit {

@@ -1,5 +1,5 @@
 /**
- * Sorts waiting work by lane in an ordered store, and counts it. Events and tasks have one each.
+ * Sorts waiting work by lane in an ordered store, and counts it. Events have entries of their own: see backlog-lanes.ts.
  *
  *     <entries><priority><JSON tenant>[:<limiter>]/<at>/<partition>
  *     <counts><priority><JSON tenant>[:<limiter>]/<partition>          a number
@@ -14,59 +14,26 @@ export interface LaneEntry extends Lane {
   readonly home: number;
 }
 
-export class LaneIndex {
-  onAdded: (entry: LaneEntry) => void = () => {};
+export class LaneCounts {
   onCounted: (lane: Lane, home: number, more: number) => void = () => {};
   readonly #store: OrderedStore;
-  readonly #prefixes: Readonly<Record<'entries' | 'counts', string>>;
+  readonly #prefix: string;
 
-  constructor(store: OrderedStore, prefixes: Readonly<Record<'entries' | 'counts', string>>) {
+  constructor(store: OrderedStore, prefix: string) {
     this.#store = store;
-    this.#prefixes = prefixes;
+    this.#prefix = prefix;
   }
 
-  add(entry: LaneEntry): void {
-    this.#store.add(this.#nameOf(entry), '');
-    this.onAdded(entry);
-  }
-
-  remove(entry: LaneEntry): void {
-    this.#store.set(this.#nameOf(entry), null);
-  }
-
-  count(lane: Lane, home: number, more: 1 | -1): void {
-    const name = `${this.#prefixes.counts}${stemOf(lane)}${home}`;
+  count(lane: Lane, home: number, more: number): void {
+    const name = `${this.#prefix}${laneStemOf(lane)}${home}`;
     const count = Number(this.#store.get(name)) + more;
     this.#store.set(name, count > 0 ? String(count) : null);
     this.onCounted(lane, home, more);
   }
 
-  /** The lane's first entry from a position on that matches. */
-  first(lane: Lane, from: string, matches: (entry: LaneEntry) => boolean): LaneEntry | null {
-    const { tenant, priority } = lane;
-    for (const name of namesFrom(this.#store, this.#prefixes.entries + stemOf(lane), from)) {
-      const slash = name.lastIndexOf('/');
-      const entry = { tenant, priority, at: name.slice(0, slash), home: Number(name.slice(slash + 1)) };
-      if (matches(entry)) return entry;
-    }
-    return null;
-  }
-
-  /** The first entries of the lanes that start first in these partitions: those of the first priority. */
-  firstRound(isOwn: (home: number) => boolean, limit: number): LaneEntry[] {
-    const firsts: LaneEntry[] = [];
-    for (const lane of this.counts(isOwn)) {
-      const last = firsts.at(-1);
-      if (firsts.length === limit || lane.priority > (last ?? lane).priority) break;
-      const first = lane.tenant === last?.tenant ? null : this.first(lane, '', ({ home }) => isOwn(home));
-      if (first !== null) firsts.push(first);
-    }
-    return firsts;
-  }
-
   /** The lanes with work in these partitions, once for each of them. */
   *counts(isOwn: (home: number) => boolean): Generator<Lane & { readonly count: number }> {
-    const { counts: prefix } = this.#prefixes;
+    const prefix = this.#prefix;
     for (const name of namesFrom(this.#store, prefix)) {
       const slash = name.lastIndexOf('/');
       if (!isOwn(Number(name.slice(slash + 1)))) continue;
@@ -76,9 +43,39 @@ export class LaneIndex {
       yield { tenant: JSON.parse(name.slice(1, end)), priority: Number(name[0]), limiter, count };
     }
   }
+}
+
+export class LaneIndex extends LaneCounts {
+  readonly #store: OrderedStore;
+  readonly #prefix: string;
+
+  constructor(store: OrderedStore, { entries, counts }: Readonly<Record<'entries' | 'counts', string>>) {
+    super(store, counts);
+    this.#store = store;
+    this.#prefix = entries;
+  }
+
+  add(entry: LaneEntry): void {
+    this.#store.add(this.#nameOf(entry), '');
+  }
+
+  remove(entry: LaneEntry): void {
+    this.#store.set(this.#nameOf(entry), null);
+  }
+
+  /** The lane's first entry from a position on that matches. */
+  first(lane: Lane, from: string, matches: (entry: LaneEntry) => boolean): LaneEntry | null {
+    const { tenant, priority } = lane;
+    for (const name of namesFrom(this.#store, this.#prefix + laneStemOf(lane), from)) {
+      const slash = name.lastIndexOf('/');
+      const entry = { tenant, priority, at: name.slice(0, slash), home: Number(name.slice(slash + 1)) };
+      if (matches(entry)) return entry;
+    }
+    return null;
+  }
 
   #nameOf(entry: LaneEntry): string {
-    return `${this.#prefixes.entries}${stemOf(entry)}${entry.at}/${entry.home}`;
+    return `${this.#prefix}${laneStemOf(entry)}${entry.at}/${entry.home}`;
   }
 }
 
@@ -87,6 +84,6 @@ export function positionAfter({ at, home }: Pick<LaneEntry, 'at' | 'home'>): str
   return `${at}/${home}\0`;
 }
 
-function stemOf({ priority, tenant, limiter }: Lane): string {
+export function laneStemOf({ priority, tenant, limiter }: Lane): string {
   return `${priority}${JSON.stringify(tenant)}${limiterTag(limiter)}/`;
 }

@@ -3,7 +3,8 @@
  * A method that reads may throw, like the store, and has then changed nothing.
  */
 
-import { type BacklogIndex, placeAt, stampAt } from '../../state/backlog-index.ts';
+import type { BacklogIndex } from '../../state/backlog-index.ts';
+import { laneEntryOf, placeAt, stampAt } from '../../state/backlog-lanes.ts';
 import { parseKeyRecord } from '../../state/key-record.ts';
 import type { KeyStore, RecordCounts } from '../../state/key-store.ts';
 import {
@@ -56,6 +57,16 @@ export class Backlog {
     return this.#homes().reduce((sum, home) => sum + this.#countsOf(home).bytes, 0);
   }
 
+  /** Whether the store has events of partitions that this process does not run. */
+  get hasOthers(): boolean {
+    return this.#homes((home) => !this.#isOwn(home)).length > 0;
+  }
+
+  /** Whether it may still have events that a seek has cleared. */
+  get isSweeping(): boolean {
+    return this.#homes().some(this.#options.isSweeping);
+  }
+
   /** Follows the store as it is now. @returns the lanes that have events */
   load(): readonly Lane[] {
     return this.#read(({ lanes }) => {
@@ -63,7 +74,10 @@ export class Backlog {
       this.byTenant = new TenantCounts();
       for (const { tenant, count } of found) this.byTenant.add(tenant, count);
       lanes.onCounted = ({ tenant }, home, more) => this.#isOwn(home) && this.byTenant.add(tenant, more);
-      lanes.onAdded = (entry) => this.#isOwn(entry.home) && !this.#isTaken(placeAt(entry)) && this.onFirst(entry);
+      lanes.onAdded = (events) => {
+        const first = events.find((event) => !this.#isTaken(event));
+        if (first !== undefined && this.#isOwn(first.partition)) this.onFirst(laneEntryOf(first));
+      };
       return found;
     });
   }
@@ -161,10 +175,10 @@ export class Backlog {
 
   readonly #isOwn = (home: number): boolean => this.#options.partitionOf(home) !== null;
 
-  /** Its own that have events. */
-  #homes(): number[] {
+  /** Those that have events. */
+  #homes(matches = this.#isOwn): number[] {
     const homes = Object.keys(this.#options.store.counts.partitions).map(Number);
-    return homes.filter((home) => this.#countsOf(home).events > 0 && this.#isOwn(home));
+    return homes.filter((home) => this.#countsOf(home).events > 0 && matches(home));
   }
 
   #countsOf(home: number): { readonly events: number; readonly bytes: number } {

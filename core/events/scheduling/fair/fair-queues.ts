@@ -9,7 +9,7 @@
 
 import { Fifo } from '../../../kit/fifo.ts';
 import type { Moment } from '../../envelope/event-times.ts';
-import { laneEntryOf, placeAt, stampAt } from '../../state/backlog-index.ts';
+import { laneEntryOf, placeAt, stampAt } from '../../state/backlog-lanes.ts';
 import { deliveryIn, type WaitingEvent } from '../../state/record-format.ts';
 import { DEFAULT_PRIORITY, type Lane, type Rank, tenantOf } from '../../tenants/lane.ts';
 import { type LaneEntry, positionAfter } from '../../tenants/lane-index.ts';
@@ -242,8 +242,11 @@ export class FairQueues {
   /** A key has the rank of its oldest waiting event. Within a lane, begun work goes first. */
   #assignLane(member: Member): void {
     const { queue, tenant } = member;
-    const [stored] = isAtGap(queue) ? this.#gapOf(member, 1) : [];
-    if (stored === undefined && isAtGap(queue)) queue.mayHaveGap = false;
+    // Behind a backlog, most new queues leave memory before their turn. Their keys' stored events are in their lanes anyway.
+    const isNew = queue.first === queue.cursor && queue.first?.hasCredit === true && member.passed.length === 0;
+    const mustRead = isAtGap(queue) && !(isNew && this.#backlog.byTenant.has(tenant));
+    const stored = mustRead ? this.#gapOf(member, 1)[0] : undefined;
+    if (stored === undefined && mustRead) queue.mayHaveGap = false;
     if (stored === undefined && queue.cursor === null) return;
     const { priority, stamp } = stored?.stored.rank ?? queue.cursor?.rank ?? NO_RANK;
     const place = stored === undefined && queue.cursor?.kind === 'outcome' ? stamp - HEAD_START : stamp;
@@ -319,7 +322,7 @@ export class FairQueues {
     for (const queue of queues) {
       const { first, cursor, last, lastStored } = queue;
       if (readsAhead && last !== lastStored && !hasOnlyOutcomes(queue)) this.#host.store(queue);
-      if (first === cursor && queue !== this.#next) this.unload(queue);
+      if (first === cursor && lastStored !== null && queue !== this.#next) this.unload(queue);
     }
   }
 
@@ -331,7 +334,7 @@ export class FairQueues {
       if (stored?.rank === undefined) continue;
       const { home, id, rank } = stored;
       this.#backlog.release(stored);
-      if (!homes.has(home)) this.#rewind(laneEntryOf(queue.key, rank, { partition: home, id }));
+      if (!homes.has(home)) this.#rewind(laneEntryOf({ tenant: tenantOf(queue.key), partition: home, id, ...rank }));
       homes.add(home);
     }
     if (events.length === 0) return;

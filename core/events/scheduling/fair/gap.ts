@@ -36,6 +36,11 @@ export function unloadableOf({ cursor }: KeyQueue): PendingEvent[] {
   return events;
 }
 
+/** Whether the queue has nothing but this event, as it came from its topic. */
+export function isOnlyNew({ length, isBlocked }: KeyQueue, event: PendingEvent): boolean {
+  return length === 1 && !isBlocked && event.hasCredit && isUntouched(event);
+}
+
 function isUntouched({ status, attempt, failure, givenUp, isAlone, isCancelled }: PendingEvent): boolean {
   const hasHistory = attempt > 1 || failure !== null || givenUp !== null || isAlone || isCancelled;
   return (status === 'queued' || status === 'blocked') && !hasHistory;

@@ -4,11 +4,13 @@
  * Whatever cannot move stays where it is, with its credit, and `problem` says why.
  */
 
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
-import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
+import { type KeyQueue, queueOf } from '../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import { AS_DELAYED, type StoreRecord } from '../../../../core/events/state/record-format.ts';
+import { packed } from '../../../../core/events/state/packs.ts';
+import { AS_DELAYED, type StoreRecord, type WaitingRecord } from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { Intake, PartitionView, StoreView } from '../intake/intake.ts';
@@ -27,6 +29,11 @@ interface IndexMovesOptions {
   readonly seams: Seams;
   readonly signal: AbortSignal;
   readonly onChange: () => void;
+}
+
+interface Move {
+  readonly event: PendingEvent;
+  readonly encoded: Encoded;
 }
 
 export class IndexMoves {
@@ -67,55 +74,63 @@ export class IndexMoves {
     const max = Math.min(EVENTS_MAX, Math.ceil((store.topic.own.current?.batchMax ?? Infinity) / 2));
     const cleared = store.mirror.attempt(() => feed.takeCleanUp(max)) ?? [];
     const moves = this.#encode(cleared.length > 0 ? [] : scheduler.index.take(max));
-    if (moves.size + cleared.length === 0) return;
+    if (moves.length + cleared.length === 0) return;
     try {
       await this.#commit(moves, cleared);
       feed.onCleanedUp(cleared, true);
-      if (moves.size > 0) this.movedMs = seams.clock.elapsedMs();
-      if (store.kind === 'memory') this.#warnOfLoss([...moves.values()]);
+      if (moves.length > 0) this.movedMs = seams.clock.elapsedMs();
+      if (store.kind === 'memory') this.#warnOfLoss(moves);
     } catch (error) {
       feed.onCleanedUp(cleared, false);
-      for (const event of moves.keys()) scheduler.index.onNotStored(event, 'later');
+      for (const { event } of moves) scheduler.index.onNotStored(event, 'later');
       this.#againAtMs = seams.clock.elapsedMs() + AGAIN_MS;
       if (!(error instanceof FencedError) && !signal.aborted)
         this.#report('refused', `topic ${store.topic.name} refuses them: ${String(error)}`);
     }
   }
 
-  async #commit(moves: ReadonlyMap<PendingEvent, Encoded>, cleared: readonly StoreRecord[]): Promise<void> {
+  async #commit(moves: readonly Move[], cleared: readonly StoreRecord[]): Promise<void> {
     const { intake, writer } = this.#options;
-    const { store, scheduler, feed } = intake;
-    const moved = [...moves.keys()];
-    const settles = moved.filter(({ hasCredit }) => hasCredit).map(({ delivery }) => delivery);
-    const partitions = [
-      ...moved.map(({ partition }) => partition),
-      ...cleared.map(({ partition }) => intake.partitionOf(partition) ?? partition),
-    ];
-    const guards = [...new Set(partitions)];
+    const { store } = intake;
+    const [settles, alone, toPack]: [Delivery[], StoreRecord[], WaitingRecord[]] = [[], [], []];
+    const partitions = new Set(cleared.map(({ partition }) => intake.partitionOf(partition) ?? partition));
+    for (const { event, encoded } of moves) {
+      const mayPack = event.stored === null && encoded.stored.rank !== undefined && store.takesPacks;
+      for (const record of encoded.records) {
+        if (mayPack && record.type === 'waiting') toPack.push(record);
+        else alone.push(record);
+      }
+      if (event.hasCredit) settles.push(event.delivery);
+      partitions.add(event.partition);
+    }
+    const guards = [...partitions];
     const isCurrent = intake.stillOwns(guards);
     await store.mirror.commit(
-      [...cleared, ...[...moves.values()].flatMap(({ records }) => records)],
+      [...cleared, ...alone, ...packed(toPack)],
       async (publishes) => {
         if (store.kind === 'durable') await writer.apply([], { publishes, settles, guards, isCurrent });
         else if (settles.length > 0) await intake.subscription.settle(settles);
       },
       // In one step with the store, so that no event is found twice, or not at all.
-      () => {
-        for (const [event, { stored }] of moves) {
-          scheduler.onStored(event, stored);
-          feed.onStored(event, stored);
-        }
-        if (scheduler.fair === null || store.kind !== 'durable') return;
-        const queues = new Set(moved.filter(({ queue }) => queue !== null).map(queueOf));
-        for (const queue of queues) scheduler.fair.unload(queue);
-      },
+      () => this.#onStored(moves),
     );
   }
 
-  #encode(wanted: readonly ToStore[]): ReadonlyMap<PendingEvent, Encoded> {
+  #onStored(moves: readonly Move[]): void {
+    const { store, scheduler, feed } = this.#options.intake;
+    const queues = new Set<KeyQueue>();
+    for (const { event, encoded } of moves) {
+      scheduler.onStored(event, encoded.stored);
+      feed.onStored(event, encoded.stored);
+      if (event.queue !== null && store.kind === 'durable') queues.add(queueOf(event));
+    }
+    for (const queue of queues) scheduler.fair?.unload(queue);
+  }
+
+  #encode(wanted: readonly ToStore[]): readonly Move[] {
     const { intake, seams } = this.#options;
     const { scheduler, store, subscription, storeRoom } = intake;
-    const moves = new Map<PendingEvent, Encoded>();
+    const moves: Move[] = [];
     /** Queues that end before an event that cannot be stored. */
     const cut = new Set<object | null>();
     const { backlogMiB } = intake.settings;
@@ -144,7 +159,7 @@ export class IndexMoves {
       const room = one.rank === undefined || store.mirror.isOnDisk ? storeRoom : (storeRoom - intake.storeBytes) / 2;
       isFull = (kept > 0 && kept > room) || (isRanked && backlogRoom < 0);
       if (isFull) scheduler.index.onNotStored(event, 'later');
-      else moves.set(event, encoded);
+      else moves.push({ event, encoded });
     }
     if (!isFull) return moves;
     this.#againAtMs = seams.clock.elapsedMs() + AGAIN_MS;
@@ -171,8 +186,8 @@ export class IndexMoves {
     onChange();
   }
 
-  #warnOfLoss(moved: readonly Encoded[]): void {
-    if (this.#logged.has('memory') || !moved.some(({ stored }) => stored.as === AS_DELAYED)) return;
+  #warnOfLoss(moves: readonly Move[]): void {
+    if (this.#logged.has('memory') || !moves.some(({ encoded }) => encoded.stored.as === AS_DELAYED)) return;
     this.#logged.add('memory');
     const { seams, intake } = this.#options;
     seams.log.warn(

@@ -106,7 +106,8 @@ function drop(keys: KeySelection, { intake, runner, onDropped }: SinkParts) {
     const settles = events.flatMap(({ hasCredit, delivery }) => (hasCredit ? delivery : []));
     return { partition, settles, tombstones: [...waiting, ...own] };
   });
-  return { erased, isBusy };
+  // An event that a seek has cleared stays in its pack until it is swept.
+  return { erased, isBusy: isBusy || feed.backlog.isSweeping };
 }
 
 /** Takes one round of the keys' events that are only in the store, so that they never start. */

@@ -412,9 +412,9 @@ export class StoreFeed {
 
   #onRecord(record: StoreRecord): void {
     const { scheduler, partitionOf, seams, store } = this.#options;
-    if (record.type === 'waiting' && record.text === null) {
-      this.#taken.get(record.partition)?.delete(record.id);
-      this.backlog.release({ home: record.partition, id: record.id });
+    if (record.type === 'waiting') {
+      if (record.text === null) this.#taken.get(record.partition)?.delete(record.id);
+      for (const id of record.ended ?? []) this.backlog.release({ home: record.partition, id });
     }
     this.#hasOldEntries ||= startsGeneration(record);
     if (record.type !== 'key') return;

@@ -250,7 +250,7 @@ export class Erasure {
     for (const [topic, ends] of allEnds) {
       const found = this.#topics.get(topic);
       if (found === undefined || !names.includes(topic)) continue;
-      const content = found.type === 'state' ? { ...found, entries: await this.#operatorEntries(topic, left) } : found;
+      const content = found.type === 'state' ? await this.#stateContent(topic, left) : found;
       const request = {
         rule: { keys, ...(prefix !== undefined && { prefix }), content },
         ends,
@@ -271,6 +271,15 @@ export class Erasure {
     }
     const notFound = topics.length === 0 ? [] : keys.filter((key) => !this.#found.has(key));
     return { ...result, ...(notFound.length > 0 && { notFound }) };
+  }
+
+  async #stateContent(topic: string, left: NotErased[]): Promise<TopicContent> {
+    const entries = await this.#operatorEntries(topic, left);
+    const { intake } = this.#sinks.find((sink) => sink.intake.store.topic.name === topic) ?? {};
+    const keepsPacks = intake === undefined || intake.feed.backlog.hasOthers;
+    const detail = `topic ${topic} keeps events that were read ahead for tenants or priorities, if it has any: erase again once a handler runs all partitions of its pipeline`;
+    if (keepsPacks) left.push({ kind: 'pipeline', detail });
+    return { type: 'state', entries, keepsPacks };
   }
 
   /** The entries that the keys have or once had, by their keys in the state topic. */

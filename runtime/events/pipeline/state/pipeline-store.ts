@@ -10,6 +10,7 @@ import type { KeySelection } from '../../../../core/events/envelope/key-selectio
 import { tombstonesIn } from '../../../../core/events/erase/erased-records.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import { isFiring } from '../../../../core/events/state/key-record.ts';
+import { PACK_CHARS_MAX } from '../../../../core/events/state/packs.ts';
 import {
   ANY_SEEK,
   AS_DELAYED,
@@ -57,6 +58,7 @@ export class PipelineStore {
   readonly #options: PipelineStoreOptions;
   readonly #listeners = new Set<Partial<MirrorListener>>();
   #nextId = 0;
+  #takesPacks: boolean | undefined;
   #lastRedrivenId = Number.MIN_SAFE_INTEGER;
 
   constructor(options: PipelineStoreOptions) {
@@ -83,6 +85,13 @@ export class PipelineStore {
   /** Whether other processes write to its topic. */
   get isShared(): boolean {
     return this.#options.isShared && this.kind === 'durable';
+  }
+
+  /** Whether its topic takes records of that size. Ask once the topic is open. */
+  get takesPacks(): boolean {
+    // Three bytes for each character, and room for the times of retries.
+    this.#takesPacks ??= !this.#faultOf({ type: 'waiting', partition: 0, id: 0, text: 'x'.repeat(4 * PACK_CHARS_MAX) });
+    return this.#takesPacks;
   }
 
   /** @returns a function that removes the listener */
@@ -156,7 +165,6 @@ export class PipelineStore {
   }
 
   #encode({ id, home }: Pick<StoredEvent, 'id' | 'home'>, head: WaitingHead, delivery: Delivery): Encoded | string {
-    const { topics, pipeline } = this.#options;
     const { as, dueMs, rank } = head;
     let text = '';
     try {
@@ -164,17 +172,18 @@ export class PipelineStore {
     } catch (error) {
       if (this.kind === 'durable') return String(error);
     }
-    const stored = { id, home, as, dueMs, text, bytes: EVENT_BYTES + text.length };
-    if (this.kind !== 'durable') return { partition: home, delivery, stored: { ...stored, text: null }, records: [] };
+    const bytes = EVENT_BYTES + text.length;
+    if (this.kind !== 'durable')
+      return { partition: home, delivery, stored: { id, home, as, dueMs, text: null, bytes }, records: [] };
     const record = { type: 'waiting', partition: home, id, text } as const;
+    const fault = rank !== undefined && text.length <= PACK_CHARS_MAX && this.takesPacks ? null : this.#faultOf(record);
+    return fault ?? { partition: home, stored: { id, home, as, dueMs, text, bytes, rank }, records: [record] };
+  }
+
+  #faultOf(record: StoreRecord): string | null {
+    const { topics, pipeline } = this.#options;
     const event = topics.complete(storeEvent(record, LONGEST_ID), `/pipelines/${pipeline}`);
-    return (
-      this.topic.own.current?.faultOf(event) ?? {
-        partition: home,
-        stored: rank === undefined ? stored : { ...stored, rank },
-        records: [record],
-      }
-    );
+    return this.topic.own.current?.faultOf(event) ?? null;
   }
 }
 
