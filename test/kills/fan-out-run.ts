@@ -11,14 +11,14 @@ const AT_ONCE = 10;
 const MODULE = new URL('./fan-out.js', import.meta.url).href;
 
 /** @returns the faults */
-export async function fanOutRun(children: number, brokers?: string): Promise<string[]> {
+export async function fanOutRun(children: number): Promise<string[]> {
   const directory = makeTemporaryDirectory('fan-out');
   const [port = 0] = await findFreePorts(1);
   const generator = { use: 'http', options: { port, reply: true, replyTimeoutMs: 2000 } };
   const config = {
     ensemble: { clientPort: 0, replicas: 1, dataDir: 'data' },
     plugins: [MODULE],
-    propagator: { use: brokers === undefined ? 'log' : 'kafka', options: { brokers, partitions: 3 } },
+    propagator: { use: 'log', options: { partitions: 3 } },
     pipelines: [
       { name: 'uploads', topic: 'uploads', generator, handler: { use: './upload.mjs', threads: 1 } },
       { name: 'chunks', topic: 'chunks', handler: { use: 'chunk', threads: 0 } },

@@ -17,7 +17,8 @@ import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadke
 import type { Fate, LedgerLine } from './soaked-order.ts';
 
 const FATES: readonly Fate[] = ['done', 'done', 'done', 'cancel', 'cancel', 'timeout', 'refused', 'retried'];
-const CALLERS_MAX = 200;
+/** A commit takes longer over Kafka, so it needs more callers to be busy. */
+const CALLERS_MAX = { log: 200, kafka: 800 };
 /** Node.js responds with 408 if it was suspended while it read a request. */
 const REPEATABLE = new Set([408, 429]);
 /** A soak in which no run ends for so long is stuck. */
@@ -57,7 +58,7 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
   }));
   const answers = new Map<string, Answer>();
   const faults: string[] = [];
-  const callers = Math.min(CALLERS_MAX, Math.ceil(runs / (kills + 1)));
+  const callers = Math.min(CALLERS_MAX[brokers === undefined ? 'log' : 'kafka'], Math.ceil(runs / (kills + 1)));
   const inTurn = async (visit: (order: (typeof orders)[number]) => Promise<void>): Promise<void> => {
     const queue = orders.values();
     const caller = async () => {
@@ -154,7 +155,10 @@ function configOf(version: number, [port, uiPort]: number[], seed: number, broke
   return {
     ensemble: { clientPort: 0, replicas: 1, dataDir: 'data', ui: { port: uiPort } },
     plugins: [new URL('./soaked-order.js', import.meta.url).href],
-    propagator: { use: brokers === undefined ? 'log' : 'kafka', options: { brokers, partitions: 3 } },
+    propagator: {
+      use: brokers === undefined ? 'log' : 'kafka',
+      options: { partitions: 3, ...(brokers && { brokers, sessionTimeoutMs: 6000 }) },
+    },
     pipelines: [
       { name: `orders-${seed}`, topic: `orders-${seed}`, generator, handler },
       { name: 'packing', topic: 'packing', handler: { use: 'packing', threads: 0 } },

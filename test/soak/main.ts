@@ -18,7 +18,7 @@ import { pressureSoak } from './pressure-soak.ts';
 import { scaleSoak } from './scale-soak.ts';
 import { sharedPartitionsSoak } from './shared-partitions-soak.ts';
 import { tasksSoak } from './tasks-soak.ts';
-import { workflowsSoak } from './workflows-soak.ts';
+import { fanOutSoak, workflowsSoak } from './workflows-soak.ts';
 
 /** Each resolves to what went wrong, or null. */
 const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | null>>> = {
@@ -40,6 +40,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   'shared-partitions': sharedPartitionsSoak,
   tasks: (options) => tasksSoak('log', options),
   'tasks-kafka': (options) => tasksSoak('kafka', options),
+  'fan-out': fanOutSoak,
   workflows: (options) => workflowsSoak('log', options),
   'workflows-kafka': (options) => workflowsSoak('kafka', options),
   cluster: clusterSoak,

@@ -99,9 +99,11 @@ export const HELP = `npm run soak -- <name> [options]
 
   workflows, workflows-kafka
                  workflows through kills, deploys that change their steps, and cancels, over the event log or Apache Kafka: each run
-                 must be done, wholly undone, or a dead letter for a removed undo, and no committed step may run again.
-                 Then one run fans out to half as many children, through a kill and two deploys
+                 must be done, wholly undone, or a dead letter for a removed undo, and no committed step may run again
     --runs N           how many (10000)
+
+  fan-out        one run calls its children, 10 at a time, through a kill and two deploys that change its code
+    --runs N           how many children (5000)
 
   shared-partitions
                  events that three processes count into znodes from one topic of Apache Kafka, while one after the other is killed and
@@ -135,7 +137,7 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     seconds: count('seconds', values.seconds, name === 'busy' || name === 'backup' ? 300 : 60),
     commits: count('commits', values.commits, 100_000),
     events: count('events', values.events, name.startsWith('tasks') ? 10_000 : 1_000_000),
-    runs: count('runs', values.runs, 10_000),
+    runs: count('runs', values.runs, name === 'fan-out' ? 5000 : 10_000),
     clockJumps: values['clock-jumps'] ?? false,
     fewDescriptors: values['few-descriptors'] ?? false,
     kafkaClient: values['kafka-client'] ?? false,
