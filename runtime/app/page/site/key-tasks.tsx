@@ -49,7 +49,7 @@ export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Elemen
                 <small>
                   {progressOf(task)}
                   {attempt > 1 && ` · attempt ${attempt}`}
-                  {request?.key != null && ' · '}
+                  {request?.key != null && ' · key '}
                   <KeyLink name={request?.key} />
                 </small>
                 {failure !== undefined && !areSteps && <p class="cause warn">{failure}</p>}

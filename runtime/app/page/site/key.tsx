@@ -77,7 +77,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
             <Timeline entries={chosen.answer} marked={params.event} isWhole={past.length < limit} />
             <p class="more quiet">
               {keepMs === 0 && 'The timeline is off. Set timeline.keepMs to record what happens to each key.'}
-              {keepMs > 0 && past.length < limit && `Entries are kept for ${durationText(keepMs)}.`}
+              {keepMs > 0 && past.length < limit && `The timeline is kept for ${durationText(keepMs)}.`}
               {past.length === limit && (
                 <button type="button" class="link" onClick={older}>
                   Show older entries
