@@ -1,7 +1,8 @@
 /**
  * Decides what becomes of a task after an attempt, and finds the task that ends its thread or the process (E194).
  *
- * A crash costs no attempt while it is unknown what caused it. A task that was there twice is a suspect, and runs without other tasks.
+ * A crash costs no attempt while it is unknown what caused it. Tasks that were there again and again start in ever smaller
+ * groups, which costs little after ordinary kills. Those that are left are suspects, and run without other tasks.
  * A process that ends reports nothing, so a task that an earlier process has left over records its start first.
  */
 
@@ -9,9 +10,15 @@ import type { Failure } from '../results/failure.ts';
 import type { PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
 import { decideAfterFailure, type EventRetryPolicy } from './poison.ts';
 
-const SUSPECT_CRASHES = 2;
+/** By a task's crashes: how many tasks may start together with it. */
+const GROUP_SIZES = [Infinity, Infinity, 64, 8];
+/** A task that has run for so long lets the next one start. */
+const GROUP_MS = 2000;
+const SUSPECT_CRASHES = GROUP_SIZES.length;
+/** Nothing outside ends a single thread, so that counts more. */
+const THREAD_WEIGHT = 2;
 /** A task that runs for hours meets kills by chance, so an end long after its start counts less. */
-const LATE_CRASH = { afterMs: 600_000, weight: 0.25 };
+const LATE_CRASH = { afterMs: 600_000, weight: 0.5 };
 const FAILURE_MAX = 500;
 
 export type AttemptEnd =
@@ -48,6 +55,28 @@ export function isSuspect({ crashes = 0 }: Pick<TaskProgress, 'crashes'>): boole
   return crashes >= SUSPECT_CRASHES;
 }
 
+/** Keeps tasks that were in several crashes from all starting at once, so that the next crash meets fewer of them. */
+export class CrashGroup {
+  /** By ref, the oldest first: the elapsed time at which a running task leaves the group. */
+  readonly #members = new Map<string, number>();
+
+  /** @returns null if the task may start now, or else the elapsed time at which to ask again */
+  join({ ref, crashes = 0 }: StoredTask, elapsedMs: number): number | null {
+    const size = GROUP_SIZES[Math.floor(crashes)] ?? Infinity;
+    if (size === Infinity) return null;
+    for (const [member, untilMs] of this.#members) {
+      if (untilMs <= elapsedMs) this.#members.delete(member);
+      else if (this.#members.size >= size) return untilMs;
+    }
+    this.#members.set(ref, elapsedMs + GROUP_MS);
+    return null;
+  }
+
+  leave({ ref }: StoredTask): void {
+    this.#members.delete(ref);
+  }
+}
+
 /** Whether the task may have started before this load. */
 export function isLeftover(task: StoredTask, load: PartitionLoad): boolean {
   return task.load !== load.id && task.dueMs <= load.atMs;
@@ -69,7 +98,8 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   if (end.type === 'returned') return { progress: { failure: undefined }, end: { type: 'done', result: end.result } };
   if (end.type === 'interrupted') return { progress: INTERRUPTED };
   if (end.type === 'crashed') {
-    const crashes = (task.crashes ?? 0) + 1;
+    const before = task.crashes ?? 0;
+    const crashes = isSuspect(task) ? before + 1 : Math.min(SUSPECT_CRASHES, before + THREAD_WEIGHT);
     if (!end.isCause) return { progress: { ...INTERRUPTED, crashes } };
     const verdict = afterAttempt(task, attemptFailure('crashed', end.message), circumstances);
     return { ...verdict, progress: { ...verdict.progress, crashes } };

@@ -16,6 +16,7 @@ import {
   afterAbort,
   afterAttempt,
   afterTakeover,
+  CrashGroup,
   INTERRUPTED,
   isLeftover,
   isSuspect,
@@ -62,6 +63,9 @@ export class TaskAttempts {
   readonly counts = { retried: 0, failed: 0 };
   /** Whether a suspect runs, or waits to run alone. */
   hasSuspect = false;
+  /** Whether the next task waits for room in its `CrashGroup`. */
+  isStaggered = false;
+  readonly #group = new CrashGroup();
   readonly #options: TaskAttemptsOptions;
   readonly #causes: CauseLog;
   readonly #byCall = new Map<number, Attempt>();
@@ -96,7 +100,8 @@ export class TaskAttempts {
     const { queue, records, outcomes } = this.#options;
     const [oldest] = this.#byRef.values();
     this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
-    while (!this.hasSuspect && !outcomes.isFull) {
+    this.isStaggered = false;
+    while (!this.hasSuspect && !this.isStaggered && !outcomes.isFull) {
       const next = queue.peek(now.elapsedMs);
       const task = next && records.read(next.ref);
       if (task === null) break;
@@ -118,6 +123,12 @@ export class TaskAttempts {
     const task = started === stored.started ? stored : { ...stored, ...verdict.progress, started };
     this.hasSuspect = isSuspect(task);
     if (this.hasSuspect && this.size > 0) return;
+    const laterMs = this.#group.join(task, elapsedMs);
+    if (laterMs !== null) {
+      this.isStaggered = true;
+      queue.nextMs = Math.min(queue.nextMs, laterMs);
+      return;
+    }
     if (this.hasSuspect)
       this.#causes.warn(`${describe(task)} runs alone`, {
         ...step,
@@ -221,6 +232,7 @@ export class TaskAttempts {
     this.#byCall.delete(attempt.callId);
     this.#byRef.delete(task.ref);
     this.#unsent.delete(attempt);
+    if (task.crashes) this.#group.leave(task);
     queue.onEnded(task);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
     if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
@@ -245,7 +257,9 @@ export class TaskAttempts {
     if (end === undefined) return this.#update(task, progress);
     if (end.type === 'failed') {
       this.counts.failed += 1;
-      this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...end.error });
+      // Whoever has cancelled a request knows of it.
+      if (task.request === undefined || end.error.code !== 'cancelled')
+        this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...end.error });
     }
     outcomes.end(task, { progress, end });
     queue.onChanged(task.key);

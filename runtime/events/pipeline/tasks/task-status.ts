@@ -53,6 +53,7 @@ export function taskStatusOf(
 function reasonToWait({ attempts, outcomes, queue }: Tasks, isPaused: boolean): string {
   if (isPaused) return 'the pipeline is paused';
   if (attempts.hasSuspect) return 'a thread or the process has ended repeatedly, so tasks run one at a time';
+  if (attempts.isStaggered) return 'a thread or the process has ended repeatedly, so tasks start a few at a time';
   if (outcomes.isFull) return 'earlier outcomes are not committed yet';
   return queue.heldBy === null ? 'they wait for a retry, or for a task that they replace' : HELD_BY[queue.heldBy];
 }

@@ -318,7 +318,21 @@ t('a task that ends the process fails, and its neighbors do not', async () => {
     await rig.restart();
     await clock.advance(10_000, () => rig.isDead);
   }
-  assert.equal([await stateOf('a'), ends], [['before: done', 'killer: crashed?', 'after: done'], 6]);
+  assert.equal([await stateOf('a'), ends], [['before: done', 'killer: crashed?', 'after: done'], 8]);
+});
+
+t('after four kills in a row, a hundred long tasks all run again within half a minute', async () => {
+  const { rig, clock, send } = await withTasks(({ clock, signal }) => clock.wait(3_600_000, signal), {
+    settings: { timeoutMs: 7_200_000 },
+  });
+  await send('a', many(100));
+  for (const atOnce of [100, 100, 64, 8]) {
+    await rig.restart();
+    assert.is(rig.status.tasks?.running, atOnce);
+    assert.is(/a few at a time/.test(rig.status.tasks?.reason ?? ''), atOnce < 100);
+    await clock.advance(30_000);
+    assert.equal([rig.status.tasks?.running, rig.status.tasks?.retried], [100, 0]);
+  }
 });
 
 t('a task that ends the process does not fail the task of another pipeline', async () => {
