@@ -66,7 +66,12 @@ export {
 } from '../events/operators/event-clock.ts';
 export type { StateStore } from '../events/operators/state-table.ts';
 export { FencedError, NonRetryableError, RetryLaterError, UnavailableError } from '../events/results/failure.ts';
-export { type GeneratorRequestOptions, RequestError, type RequestOptions } from '../events/results/reply.ts';
+export {
+  faultInReply,
+  type GeneratorRequestOptions,
+  RequestError,
+  type RequestOptions,
+} from '../events/results/reply.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError, hasCode, isError, messageOf } from '../kit/errors.ts';

@@ -265,6 +265,11 @@ export interface Propagator {
    * Returns null while the count is unknown. If absent, the timers of a partition that the topic does not have never fire.
    */
   partitionCount?(): number | null;
+  /**
+   * For each partition, an offset after all events that were committed before the call, also those that readers cannot see yet. If
+   * absent, a task does not notice that the event of its request is gone.
+   */
+  writtenEnds?(): Promise<ReadonlyMap<number, number>>;
   /** For how long `publish` drops an event that repeats the source and id of an earlier one. Default 0. */
   dedupeMs?(): number;
   /**

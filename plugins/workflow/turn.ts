@@ -8,7 +8,14 @@
  * Each phase stops when the commit is full, and a timer continues it. A run that cannot continue is stuck: it waits for a redrive.
  */
 
-import { type LaterReply, RequestError, type Timer, type TimerSetting, traceOf } from '../../core/hooks/index.ts';
+import {
+  faultInReply,
+  type LaterReply,
+  RequestError,
+  type Timer,
+  type TimerSetting,
+  traceOf,
+} from '../../core/hooks/index.ts';
 import type { CachedRun, RunningAttempt } from './cache.ts';
 import { StepError } from './context.ts';
 import { messageOf, propertiesOf, UnsupportedError, UsageError } from './errors.ts';
@@ -21,8 +28,8 @@ import { undoNext } from './undo.ts';
 import { asStored, check } from './values.ts';
 import { endNextWait } from './waits.ts';
 
-/** The runtime's limit, in characters. */
-const REPLY_MAX = 256 * 1024;
+/** Of all replies in one commit. */
+const REPLIES_CHARS_MAX = 26_000_000;
 const NAMED_MAX = 5;
 
 export class Turn {
@@ -91,13 +98,20 @@ export class Turn {
     const callers = head.callers.splice(0);
     if (callers.length === 0) return;
     const reply = result?.value;
-    const isTooLarge = (JSON.stringify(reply)?.length ?? 0) > REPLY_MAX;
-    if (head.status === 'done' && !isTooLarge) return void this.replies.push(...callers.map((to) => ({ to, reply })));
-    const message = isTooLarge
-      ? `the run is done, but a reply holds at most ${REPLY_MAX} characters: read its result with stateOf`
-      : [head.error, head.stuck && stuckText(head.stuck)].filter(Boolean).join('; then ');
-    const error = new RequestError(head.status === 'cancelled' ? 'cancelled' : 'failed', message);
-    this.replies.push(...callers.map((to) => ({ to, error })));
+    const json = JSON.stringify(reply) ?? '';
+    for (const [at, to] of callers.entries()) {
+      const fault = at * json.length > REPLIES_CHARS_MAX ? 'too many requests wait' : faultInReply(to, json);
+      this.replies.push(head.status === 'done' && fault === null ? { to, reply } : { to, error: this.#refusal(fault) });
+    }
+  }
+
+  #refusal(fault: string | null): RequestError {
+    const { status, error, stuck } = this.run.head;
+    const message =
+      status === 'done'
+        ? `the run is done, but ${fault}: read its result with stateOf`
+        : [error, stuck && stuckText(stuck)].filter(Boolean).join('; then ');
+    return new RequestError(status === 'cancelled' ? 'cancelled' : 'failed', message);
   }
 
   /** Gives `run` everything that it can have now, and starts what it then waits for. */

@@ -2,7 +2,10 @@
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { Kafka, logLevel } from 'kafkajs';
+import { defineHandler } from '../../core/hooks/index.ts';
 import { connectRuntime } from '../../runtime/app/client.ts';
+import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import { joinRuntime, type Runtime, type RuntimeOperations, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -31,7 +34,11 @@ async function closing<Open extends (typeof opened)[number]>(opening: Promise<Op
   return await opening;
 }
 
-const optionsOf = (ensemble: object, pipelines = [PARENT, CHILD], propagator = { use: 'log' }) => ({
+const optionsOf = (
+  ensemble: object,
+  pipelines: Configuration['pipelines'] = [PARENT, CHILD],
+  propagator = { use: 'log' },
+) => ({
   config: { ensemble, propagator, pipelines },
   log: () => {},
 });
@@ -103,6 +110,71 @@ t('a request continues after an export and import, and ends when the other pipel
   await events(alone, ['forget', 'child', '--yes']);
   assert.is(await outcomeOf(alone, 'ada'), 'the request to child was cancelled: its pipeline was forgotten');
 });
+
+t('an import gives readers the chunks before the checkpoint, without those that a retry has voided', async () => {
+  let isWritten = false;
+  const use = defineHandler({
+    name: 'writing',
+    tasks: true,
+    create: () => ({
+      handle: () => ({ tasks: { write: {} } }),
+      async runTask(_, { attempt, write, checkpoint }) {
+        if (!isWritten) {
+          write(`line\n${attempt}`);
+          await checkpoint(attempt);
+        }
+        write(isWritten ? 'new' : 'void');
+        if (attempt === 1) throw new Error('again');
+        isWritten = true;
+        await new Promise(() => {});
+      },
+    }),
+  });
+  const pipelines = [{ ...CHILD, handler: { ...INLINE, use } }];
+  const [first, other] = [
+    await open({ ...LOCAL, inMemory: true }, pipelines),
+    await open({ ...LOCAL, inMemory: true }, pipelines),
+  ];
+  await go(first, 'x');
+  await eventually(() => isWritten, PATIENCE);
+  await events(other, ['import-state', 'child'], (await events(first, ['export-state', 'child'])).stdout);
+  const seen: { id: string; data: unknown }[] = [];
+  other.stream('child', 'x').subscribe((chunk) => seen.push(chunk));
+  await eventually(() => seen.at(-1)?.data === 'new', PATIENCE);
+  assert.equal(
+    seen.map(({ data }) => data),
+    ['line\n1', 'line\n2', seen[1]?.id, 'new'],
+  );
+});
+
+for (const use of ['log', 'kafka']) {
+  t(`over ${use}, a request ends if its event is dropped unread, and one that was taken keeps waiting`, async () => {
+    const [port = 0] = await findFreePorts(1);
+    const brokers = `127.0.0.1:${port}`;
+    if (use === 'kafka') await open({ ...LOCAL, inMemory: true, kafkaPort: port }, []);
+    const propagator = { use, options: { partitions: 1, ...(use === 'kafka' && { brokers }) } };
+    const reopen = () => open({ ...LOCAL, dataDir: join(directory.path, use) }, undefined, propagator);
+    const first = await reopen();
+    await ask(first, 'ada', 'x');
+    await first.pause('child');
+    await first.request('in', { type: 'ask', partitionkey: 'bob', data: 'y' });
+    if (use === 'log') await events(first, ['seek', 'child', 'jobs', '--to', 'end']);
+    await first.stop();
+    if (use === 'kafka') {
+      const admin = new Kafka({ brokers: [brokers], logLevel: logLevel.NOTHING }).admin();
+      await admin.connect();
+      await admin.fetchTopicOffsets('jobs');
+      await admin
+        .deleteTopicRecords({ topic: 'jobs', partitions: [{ partition: 0, offset: '-1' }] })
+        .finally(() => admin.disconnect());
+    }
+    const second = await reopen();
+    await second.resume('child');
+    assert.match(String(await outcomeOf(second, 'bob')), 'its event is gone');
+    await go(second, 'x');
+    assert.is(await outcomeOf(second, 'ada'), 'for ada');
+  });
+}
 
 t('over kafka, replies and chunks reach the other process', async () => {
   const [port = 0] = await findFreePorts(1);

@@ -2,7 +2,8 @@
 
 import type { KeyStore } from '../state/key-store.ts';
 import { keyNoteRange } from '../state/record-format.ts';
-import { endIn, isOpen, type StoredTask, taskIn, valueIn, valueNameOf } from '../tasks/task-record.ts';
+import { keptChunks } from '../streams/stream-notes.ts';
+import { endIn, isOpen, type StoredTask, TASK_VALUE_MAX, taskIn, valueIn, valueNameOf } from '../tasks/task-record.ts';
 
 /** A page ends after so many characters, so that it fits into one response. */
 const PAGE_CHARS_MAX = 1 << 19;
@@ -60,8 +61,9 @@ export function taskPageOf(
     const task = taskIn(records.note(ref));
     if (task === null) continue;
     const value = (raw && records.note(valueNameOf(ref))?.text) || '';
-    entries.push({ ...shown(task, startOf(ref)), ...(raw && { setting: settingOf(task, value) }) });
-    chars += ref.length + task.data.length + value.length;
+    const chunks = raw ? keptChunks(records, { key, taskId: task.id }, TASK_VALUE_MAX - value.length) : [];
+    entries.push({ ...shown(task, startOf(ref)), ...(raw && { setting: settingOf(task, value, chunks) }) });
+    chars += ref.length + task.data.length + value.length + JSON.stringify(chunks).length;
     if (chars > PAGE_CHARS_MAX || entries.length === limit) return { entries, next: ref.slice(from.length) };
   }
   return { entries, next: null };
@@ -87,10 +89,20 @@ function shown(
 }
 
 /** task-changes.ts reads it. An export has no dead letters, so such an outcome goes to `onTask` again. */
-function settingOf(task: StoredTask, value: string): object {
+function settingOf(task: StoredTask, value: string, chunks: readonly unknown[]): object {
   const { data, timeoutMs, retry, id, attempt, dueMs, isAborted, isUncertain } = task;
   const end = isOpen(task) ? null : endIn(value);
   const content = end === null ? valueIn(value) : end.type === 'done' ? valueIn(end.result) : end.error;
-  const progress = { id, attempt, dueMs, isAborted, isUncertain, end: end?.type, value: content };
-  return { data: valueIn(data), timeoutMs, retry, limiter: task.limiter, request: task.request, progress };
+  const progress = {
+    id,
+    attempt,
+    dueMs,
+    isAborted,
+    isUncertain,
+    end: end?.type,
+    value: content,
+    ...(chunks.length > 0 && { chunks }),
+  };
+  const { partitions: _, ...request } = task.request ?? {};
+  return { data: valueIn(data), timeoutMs, retry, limiter: task.limiter, request: task.request && request, progress };
 }

@@ -20,6 +20,10 @@ import { replyTopicOf } from '../topics/names.ts';
 
 /** The maximum length of a reply's JSON, in characters. */
 export const REPLY_MAX = 256 * 1024;
+/** A task's reply is stored in pieces, so it can be larger. */
+const TASK_REPLY_BYTES_MAX = 4_000_000;
+/** Begins the `replyid` of a task's request. */
+export const TASK_REQUEST = 'threadkeeper-task:';
 export const REQUEST_TIMEOUT_MS = 30_000;
 /** The longest wait of a timer. */
 export const TIMEOUT_MAX_MS = 2 ** 31 - 1;
@@ -229,9 +233,18 @@ function laterReplies(replies: unknown): Reply[] {
 
 function replyOf(id: string, value: unknown): Reply {
   const json = value === undefined ? undefined : losslessJson(value, 'replies');
-  if (json !== undefined && json.length > REPLY_MAX)
-    throw new RangeError(`the reply takes ${json.length} characters, more than ${REPLY_MAX}`);
+  const fault = json === undefined ? null : faultInReply(replyAddress(id), json);
+  if (fault !== null) throw new RangeError(fault);
   return { id, json };
+}
+
+/** Says why this JSON is too large as a reply to an address from `replyLater`. Null if it fits. */
+export function faultInReply(to: string, json: string): string | null {
+  if (json.length <= REPLY_MAX) return null;
+  if (!to.startsWith(replyAddress(TASK_REQUEST)))
+    return `the reply takes ${json.length} characters, more than ${REPLY_MAX}`;
+  const bytes = Buffer.byteLength(json);
+  return bytes <= TASK_REPLY_BYTES_MAX ? null : `the reply takes ${bytes} bytes, more than ${TASK_REPLY_BYTES_MAX}`;
 }
 
 /** The result for an event that is not handled. A request is refused, whatever `effects` replies to it. */

@@ -105,10 +105,14 @@ function parseSetting(
 }
 
 function parseProgress(at: string, progress: unknown): NonNullable<TaskChange['imported']> {
-  const { value, ...given } = propertiesOf(progress);
+  const { value, chunks = [], ...given } = propertiesOf(progress);
   const { end: type, ...fields } = read(PROGRESS, given, at);
   const text = taskValueText(value, `${at}.value`);
-  if (type === null) return { ...fields, hasEnded: false, value: text };
+  if (!Array.isArray(chunks)) throw new NonRetryableError(`${at}.chunks: expected a list`);
+  const lines = JSON.parse(taskValueText(chunks, `${at}.chunks`))
+    .map((chunk: unknown) => JSON.stringify(chunk))
+    .join('\n');
+  if (type === null) return { ...fields, hasEnded: false, value: text, lines };
   const end = type === 'done' ? { type, result: text } : { type, error: plainErrorOf(value) };
   return { ...fields, hasEnded: true, value: endText(end) };
 }

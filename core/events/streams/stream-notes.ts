@@ -90,6 +90,32 @@ export function batchesOf(
   }));
 }
 
+/** The chunks that an open task's next attempt does not write again. Empty if they have more characters than `charsMax`. */
+export function keptChunks(
+  records: KeyStore,
+  { key, taskId }: Omit<BatchAddress, 'sequence'>,
+  charsMax: number,
+): unknown[] {
+  const { first = 0, kept } = spanIn(records.note(spanName('open', key, taskId))) ?? {};
+  if (kept === undefined) return [];
+  const batches: string[] = [];
+  let [until, chars] = [kept.sequence, 0];
+  for (const address of batchesOf(records, key, { first, limit: Infinity, reverse: true })) {
+    const note = address.taskId === taskId && address.sequence <= until ? records.note(batchName(address)) : null;
+    if (note === null) continue;
+    const { type, lines } = batchIn(note);
+    if (type === 'reset') until = JSON.parse(lines)?.sequence ?? 0;
+    if (type !== 'data') continue;
+    batches.push(lines);
+    chars += lines.length + 1;
+    if (chars >= charsMax) return [];
+  }
+  return batches
+    .reverse()
+    .flatMap((lines) => lines.split('\n'))
+    .map((line) => JSON.parse(line));
+}
+
 /** 0 if the key has no batch. */
 export function lastSequence(records: KeyStore, key: string): number {
   return batchesOf(records, key, { limit: 1, reverse: true })[0]?.sequence ?? 0;

@@ -17,7 +17,7 @@ const NAMES = ['topic', 'event', 'pipeline', 'idFrom'];
 export function parseRequest(
   at: string,
   request: unknown,
-  { traceparent, tracestate }: Lineage,
+  { traceparent, tracestate, priority }: Lineage,
 ): { readonly emitted: EmittedEvent; readonly pipeline: string | undefined } {
   if (!isRecord(request)) throw new NonRetryableError(`${at}: expected { topic, event }`);
   const unknown = Object.keys(request).find((name) => !NAMES.includes(name) && request[name] !== undefined);
@@ -32,6 +32,8 @@ export function parseRequest(
     if (length > KEY_MAX) throw new RangeError(`${at}.event: its key has ${length} characters, more than ${KEY_MAX}`);
     if (traceparent !== undefined && emitted.event.traceparent === undefined)
       Object.assign(emitted.event, { traceparent }, tracestate && { tracestate });
+    if (priority !== undefined && emitted.event.priority === undefined)
+      Object.assign(emitted.event, { priority: Number(priority) });
     return { emitted, pipeline };
   } catch (error) {
     throw new NonRetryableError(messageOf(error));

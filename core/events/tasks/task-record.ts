@@ -45,6 +45,8 @@ export interface SentRequest {
   /** Of its event. */
   readonly topic: string;
   readonly key: string | null;
+  /** How many the topic had, or 0. Absent after an import and in data format 7, where the request may have no receipt. */
+  readonly partitions?: number;
   /** In wall time. */
   readonly sentMs: number;
 }
@@ -57,6 +59,8 @@ export interface TaskChange {
   readonly imported?: Pick<StoredTask, 'id' | 'attempt' | 'dueMs' | 'isAborted' | 'isUncertain'> & {
     readonly hasEnded: boolean;
     readonly value: string;
+    /** Its chunks up to its checkpoint, as JSON lines. */
+    readonly lines?: string;
   };
 }
 

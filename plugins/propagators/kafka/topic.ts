@@ -21,6 +21,7 @@ import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
+import { offsetsAt } from './reading.ts';
 import { StateUndo } from './state-undo.ts';
 import { KafkaTransactions } from './transactions.ts';
 
@@ -149,6 +150,13 @@ class KafkaTopic implements Propagator {
     await this.#undo?.beforeRead(signal);
     if (isTakeover) await this.#transactions.finishOthers();
     return scanFrom(this.#cluster, { offset, bytesMax: this.#options.prefetchBytes, signal });
+  }
+
+  async writtenEnds(): Promise<ReadonlyMap<number, number>> {
+    // That may write a dead process's events again.
+    await this.#transactions.finishOthers();
+    const { partitions } = await this.#cluster.layout();
+    return await offsetsAt(this.#cluster, [...partitions.keys()], 'written end');
   }
 
   async cursor(from: 'start' | 'end', signal: AbortSignal): Promise<TopicCursor> {

@@ -140,6 +140,10 @@ export class ModelTopic implements Propagator {
     return this.partitions;
   }
 
+  async writtenEnds(): Promise<ReadonlyMap<number, number>> {
+    return new Map(this.disk.map((_, partition) => [partition, this.highWater(partition)]));
+  }
+
   partitionOf(key: string): number {
     return this.#partitioner.partitionOf(key);
   }

@@ -182,6 +182,10 @@ export class EventLog implements EventLogAccess {
       scan: (signal) => scanTopic(topic.partitions, signal),
       scanFrom: async ({ offset }, signal) =>
         topic.partitions.length === 1 ? scanPartition(topic.partition(0), signal, offset) : null,
+      writtenEnds: async () => {
+        const ends = await Promise.all(topic.partitions.map((partition) => partition.writtenEnd()));
+        return new Map(ends.map((end, partition) => [partition, end ?? Infinity]));
+      },
       dedupeMs: () => topic.settings.dedupeMs,
       partitionCount: () => topic.partitions.length,
       subscribe: (group, from) =>

@@ -1,7 +1,7 @@
 /** Correct use of typed topics, compiled with everything else. `types.test.ts` puts one mistake at a time into it. */
 import { defineTopic, type Runtime } from 'threadkeeper';
 import type { RemoteRuntime } from 'threadkeeper/client';
-import { defineHandler, type StandardSchema, type Task } from 'threadkeeper/plugin';
+import { defineHandler, type ReplyInitOf, type StandardSchema, type Task, type TaskOutcome } from 'threadkeeper/plugin';
 
 type Order = { kind: 'placed'; items: string[]; at: string } | { kind: 'paid' };
 type ParsedOrder = { kind: 'placed'; items: string[]; at: Date } | { kind: 'paid' };
@@ -85,6 +85,14 @@ defineHandler({
       return data.urls.length + attempt;
     },
     onTask: ({ data, result, error }) => ({ state: error ? error.isUncertain : result.toFixed(data.urls.length) }),
+  }),
+});
+defineHandler({
+  name: 'asking',
+  tasks: true,
+  create: () => ({
+    handle: () => ({ tasks: { ask: { request: { topic: orders, event: { type: 'ask', data: { kind: 'paid' } } } } } }),
+    onTask: ({ result }: TaskOutcome<ReplyInitOf<typeof orders>>) => ({ state: result?.price.toFixed() }),
   }),
 });
 defineHandler({ name: 'a', tasks: true, create: () => ({ handle: (_, { key }) => ({ state: key.length }) }) });

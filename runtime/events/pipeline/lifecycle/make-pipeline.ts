@@ -384,6 +384,7 @@ async function makeSink(
 function peersOf({ requests, znodes, watch }: PipelineServices): RequestPeers {
   return {
     all: () => requests.sinks(),
+    stagesOf: (pipeline) => requests.sinksOf(pipeline).map(({ intake }) => intake),
     replierOf: (topic, wanted) => requests.replierForTask(topic, wanted),
     isKnown: async (pipeline) => (await znodes.read(`/threadkeeper/pipelines/${pipeline}`)) !== null,
     watch,

@@ -32,6 +32,7 @@ export function completePropagator(given: Propagator) {
     scan: (signal: AbortSignal) => given.scan?.(signal) ?? [],
     scanFrom: (start: ScanStart, signal: AbortSignal) => given.scanFrom?.(start, signal) ?? Promise.resolve(null),
     cursor: (from: 'start' | 'end', signal: AbortSignal) => given.cursor?.(from, signal) ?? missing('cursor'),
+    writtenEnds: () => given.writtenEnds?.() ?? missing('writtenEnds'),
     dedupeMs: (): number => given.dedupeMs?.() ?? 0,
     partitionCount: () => given.partitionCount?.() ?? null,
     subscribe: (group: string, from?: 'start') => completeSubscription(given.subscribe(group, from)),

@@ -137,6 +137,14 @@ export class Requests {
     return storedName;
   }
 
+  /** The sinks that a request to this stored name passes, in order. Empty unless all of them run. */
+  sinksOf(storedName: string): readonly Sink[] {
+    const stages = this.#options.pipelines().filter((one) => replyTopicFor(one) === replyTopicOf(storedName));
+    const sinks = stages.flatMap(({ config }) => this.#options.sinkOf(config.name) ?? []);
+    if (sinks.length < stages.length || sinks.some(({ isRunning }) => !isRunning)) return [];
+    return sinks[0]?.intake.pipeline === storedName ? sinks : sinks.reverse();
+  }
+
   sinks(): readonly Sink[] {
     return this.#options.pipelines().flatMap(({ config }) => this.#options.sinkOf(config.name) ?? []);
   }

@@ -145,8 +145,9 @@ export class Sink implements IntakeReader {
     const { tasks: sent, main } = runner;
     this.tasks =
       sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main, limiterOf: this.#limiterOf }) : null;
-    this.replies = new StoredReplies({ ...common, isPaused: () => this.isPaused });
-    this.requests = this.tasks && new TaskRequests({ ...common, tasks: this.tasks, replies: this.replies });
+    const isPaused = (): boolean => this.isPaused;
+    this.replies = new StoredReplies({ ...common, isPaused });
+    this.requests = this.tasks && new TaskRequests({ ...common, isPaused, tasks: this.tasks, replies: this.replies });
     const address = (commit: Commit): void => this.requests?.address(commit);
     const parts = [
       ...(this.tasks === null ? [] : [options.limiters.taskCheck]),

@@ -57,6 +57,11 @@ export class StreamWriter {
     if (span !== null && !task.isAborted) putSpan(task, { ...span, kept }, draft);
   }
 
+  /** Gives an imported task the chunks before its checkpoint. */
+  restore(task: StoredTask, lines: string, draft: Draft): void {
+    this.keep(task, { sequence: this.write(task, lines, draft), count: lines.split('\n').length }, draft);
+  }
+
   reset(task: StoredTask, draft: Draft): number {
     const span = spanOf(task, draft);
     return span === null ? 0 : this.#append(task, { type: 'reset', lines: JSON.stringify(span.kept ?? null) }, draft);

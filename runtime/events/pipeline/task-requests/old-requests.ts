@@ -1,16 +1,15 @@
 /**
- * Names the oldest request that has no timeout and has waited for a day. Its event may be lost, or the other key may still reply: the
- * caller cannot tell, so a person has to decide.
+ * Names the oldest request that has no timeout and has waited for a day. The other key may have forgotten it, or may still reply:
+ * the caller cannot tell, so a person has to decide.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type StoredTask, taskIn } from '../../../../core/events/tasks/task-record.ts';
+import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import type { Intake } from '../intake/intake.ts';
+import { openRequests } from './open-requests.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-const PAGE = 200;
 
 interface OldRequestsOptions {
   readonly intake: Pick<Intake, 'store' | 'partitionOf'>;
@@ -35,7 +34,7 @@ export class OldRequests {
     const [{ mirror }, { id, name, key, request }] = [intake.store, this.#oldest];
     if (request === undefined || !mirror.attempt(() => mirror.read(({ tasks }) => tasks.refOfRequest(id)))) return null;
     const [task, since] = [`task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`, new Date(request.sentMs)];
-    return `${task} has waited for pipeline ${request.pipeline} since ${since.toISOString()}, without a timeout: abort it if retention, a seek or dedupeMs has dropped its event`;
+    return `${task} has waited for pipeline ${request.pipeline} since ${since.toISOString()}, without a timeout: abort it if you no longer expect a reply`;
   }
 
   /** Looks after an hour, and then daily while requests are open. Idempotent. */
@@ -55,26 +54,14 @@ export class OldRequests {
     const { intake, seams } = this.#options;
     // In wall time, because `sentMs` is stored.
     let [untilMs, hasRequests] = [seams.clock.now() - DAY_MS, false];
-    for await (const task of this.#requests()) {
-      const { sentMs = Infinity } = task.request ?? {};
-      hasRequests = true;
-      if (task.timeoutMs === undefined && sentMs <= untilMs && intake.partitionOf(task.home) !== null)
-        [this.#oldest, untilMs] = [task, sentMs];
+    for await (const page of openRequests(intake.store)) {
+      hasRequests ||= page.length > 0;
+      for (const task of page) {
+        if (task.timeoutMs === undefined && task.request.sentMs <= untilMs && intake.partitionOf(task.home) !== null)
+          [this.#oldest, untilMs] = [task, task.request.sentMs];
+      }
     }
     if (this.problem !== null) seams.log.warn(this.problem);
     return hasRequests;
-  }
-
-  async *#requests(): AsyncIterable<StoredTask> {
-    const { intake, signal } = this.#options;
-    const { mirror } = intake.store;
-    for (let after = ''; !signal.aborted; await nextTurn()) {
-      const page = await mirror.whenReady(() =>
-        mirror.read((all) => all.tasks.requestsAfter(after, PAGE).flatMap(({ ref }) => taskIn(all.note(ref)) ?? [])),
-      );
-      yield* page;
-      if (page.length < PAGE) return;
-      after = page.at(-1)?.id ?? '';
-    }
   }
 }

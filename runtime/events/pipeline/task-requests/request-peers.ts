@@ -14,7 +14,12 @@ export interface RequestPeer {
   readonly requests: { lookFor(taskId: string): void; untilLooked(): Promise<void>; follow(): void } | null;
 }
 
+/** A pipeline that a request passes on its way to a handler. */
+export type Stage = Pick<Intake, 'store' | 'topic' | 'subscription' | 'partitionOf' | 'stillOwns'>;
+
 export interface RequestPeers {
+  /** The pipeline of this stored name, and then its handler if that was split from it. Empty unless all of them run. */
+  stagesOf(pipeline: string): readonly Stage[];
   all(): readonly RequestPeer[];
   /** The stored name of the pipeline that replies for a topic. @throws RangeError unless exactly one does */
   replierOf(topic: string, wanted: string | undefined): string;

@@ -8,19 +8,23 @@
  */
 
 import { earlierReply, replyNoteText } from '../../../../core/events/results/earlier-reply.ts';
-import type { Reply } from '../../../../core/events/results/reply.ts';
+import { REPLY_MAX, type Reply } from '../../../../core/events/results/reply.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import { pieceNamesOf } from '../../../../core/events/state/large-notes.ts';
 import { NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import {
   addressInId,
   addressInNote,
   callersIn,
-  repliesAfter,
+  notesAfter,
+  notesOf,
+  type ReplyNoteKind,
   replyNoteOf,
   type TaskAddress,
   taskReplyId,
+  valueNoteOf,
 } from '../../../../core/events/task-requests/task-reply.ts';
-import { type SentRequest, taskIn } from '../../../../core/events/tasks/task-record.ts';
+import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { retry } from '../../../kit/retry.ts';
@@ -30,9 +34,14 @@ import type { Draft } from '../commit/draft.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { Intake } from '../intake/intake.ts';
 import { valueRecordsOf } from '../tasks/task-records.ts';
+import { openRequests } from './open-requests.ts';
 import type { RequestPeers } from './request-peers.ts';
 
 const PAGE = 500;
+/** Each open request makes the sweeps of receipts rarer by so much. */
+const RECEIPT_PAUSE_MS = 100;
+/** A receipt, a reply, and its value in pieces. */
+const REQUEST_RECORDS_MAX = 20;
 /** Sweeps get rarer while no new reply comes. */
 const SWEEP = { delayMs: 1000, maxDelayMs: 3_600_000 };
 
@@ -53,6 +62,8 @@ export class StoredReplies implements CommitPart {
   /** Sweeps since the last new reply. */
   #sweeps = 0;
   #sweep: 'idle' | 'running' | 'again' = 'idle';
+  /** The elapsed time from which a sweep also reads the receipts. Most of them go with their replies. */
+  #receiptsMs = 0;
   #isFollowing = false;
 
   constructor(options: StoredRepliesOptions) {
@@ -78,21 +89,31 @@ export class StoredReplies implements CommitPart {
   addRecords({ events, result: { replies } }: Commit, draft: Draft): void {
     if (replies === undefined) return;
     for (const reply of replies) {
-      const address = reply.isLater ? null : addressInId(reply.id);
+      const address = addressInId(reply.id);
       // The first reply counts.
       if (address === null || draft.noteOf(replyNoteOf(address)) !== null) continue;
-      const event = events.find(({ delivery }) => delivery.replyId === reply.id) ?? events[0];
-      const text = replyNoteText(event?.delivery.key ?? null, reply);
+      const { key = null } =
+        (events.find(({ delivery }) => delivery.replyId === reply.id) ?? events[0])?.delivery ?? {};
       const { partition } = addressOf(events);
-      draft.add({ type: 'note', partition, name: replyNoteOf(address), text, expiresMs: NEVER });
+      const add = (name: string, text: string) => draft.add({ type: 'note', partition, name, text, expiresMs: NEVER });
+      const isLarge = (reply.json?.length ?? 0) > REPLY_MAX;
+      const name = replyNoteOf(address, reply.isLater ? 'receipt' : 'reply');
+      const text = replyNoteText(key, isLarge ? { id: reply.id, isLater: true } : reply);
+      // First, because another process may read only a part of the transaction.
+      if (isLarge) add(valueNoteOf({ name, text }), replyNoteText(key, reply));
+      add(name, text);
     }
   }
 
   /** The committed reply. Null before its commit, and while the store is loading. */
   replyTo(address: TaskAddress): Reply | null {
     const { store } = this.#options.intake;
-    const note = store.mirror.attempt(() => store.noteOf(replyNoteOf(address)));
-    return note ? earlierReply('', note.text) : null;
+    const read = (name: string): Reply | null => {
+      const note = store.noteOf(name);
+      const reply = note && earlierReply('', note.text);
+      return note && reply?.isLater ? read(valueNoteOf(note)) : reply;
+    };
+    return store.mirror.attempt(() => read(replyNoteOf(address))) ?? null;
   }
 
   /** Commits errors for requests whose events end without a commit. Ignores those of programs. @throws Error once the sink has closed */
@@ -112,19 +133,10 @@ export class StoredReplies implements CommitPart {
   /** Gives the error `cancelled` to this pipeline's own open requests that match, in all processes. */
   async refuseOwn(matches: (request: SentRequest) => boolean, message: string): Promise<void> {
     const { store, pipeline: caller } = this.#options.intake;
-    for (let after: string | undefined = ''; after !== undefined; ) {
-      const from: string = after;
-      const page = await store.query(() =>
-        store.mirror.read((records) =>
-          records.tasks
-            .requestsAfter(from, PAGE)
-            .map(({ id, ref }) => ({ id, sent: taskIn(records.note(ref))?.request })),
-        ),
-      );
-      const error = { reason: 'cancelled', message } as const;
-      const ended = page.filter(({ sent }) => sent !== undefined && matches(sent));
+    const error = { reason: 'cancelled', message } as const;
+    for await (const page of openRequests(store)) {
+      const ended = page.filter(({ request }) => matches(request));
       await this.refuse(ended.map(({ id: taskId }) => ({ id: taskReplyId({ caller, taskId }), error })));
-      after = page[PAGE - 1]?.id;
     }
   }
 
@@ -151,7 +163,9 @@ export class StoredReplies implements CommitPart {
   }
 
   #onRecord(record: StoreRecord): void {
-    const address = record.type === 'note' && record.text !== null ? addressInNote(record.name) : null;
+    if (record.type !== 'note' || record.text === null || record.name[0] !== 'r') return;
+    if (this.#stopTimer === null && addressInNote(record.name, 'receipt') !== null) this.#sweepLater(0);
+    const address = addressInNote(record.name);
     if (address === null) return;
     this.#callerNamed(address.caller)?.requests?.lookFor(address.taskId);
     if (this.#stopTimer === null || this.#sweeps > 0) this.#sweepLater(0);
@@ -170,30 +184,36 @@ export class StoredReplies implements CommitPart {
   }
 
   async #sweepAll(): Promise<void> {
-    const { intake, signal } = this.#options;
+    const { intake, seams, signal } = this.#options;
     const { mirror } = intake.store;
-    const callers = (): readonly string[] =>
-      signal.aborted ? [] : (mirror.attempt(() => mirror.read(callersIn)) ?? []);
-    const found = callers();
-    if (found.length === 0) return;
+    const callers = (kind: ReplyNoteKind): readonly string[] =>
+      signal.aborted ? [] : (mirror.attempt(() => mirror.read((records) => callersIn(records, kind))) ?? []);
+    const hasNotes = (): boolean => callers('reply').length > 0 || callers('receipt').length > 0;
+    if (!hasNotes()) return;
+    const kinds: ReplyNoteKind[] = ['reply'];
+    if (seams.clock.elapsedMs() >= this.#receiptsMs) {
+      this.#receiptsMs = seams.clock.elapsedMs();
+      kinds.push('receipt');
+    }
     this.#sweep = 'running';
     // It fails if a pipeline closes or the ensemble is away. The next sweep repeats it.
-    await Promise.allSettled(found.map((caller) => this.#sweepOf(caller)));
+    for (const kind of kinds) await Promise.allSettled(callers(kind).map((caller) => this.#sweepOf(caller, kind)));
     const isOver = this.#sweep === 'running';
     this.#sweep = 'idle';
     if (!isOver) this.sweep();
-    else if (this.#stopTimer === null && callers().length > 0) this.#sweepLater(this.#sweeps + 1);
+    else if (this.#stopTimer === null && hasNotes()) this.#sweepLater(this.#sweeps + 1);
   }
 
-  async #sweepOf(name: string): Promise<void> {
+  async #sweepOf(name: string, kind: ReplyNoteKind): Promise<void> {
     const caller = this.#callerNamed(name);
     // A removed pipeline may come back.
     if (caller === undefined && (await this.#options.peers.isKnown(name))) return;
     for (let last: TaskAddress | undefined = { caller: name, taskId: '' }; last !== undefined; ) {
       const after: TaskAddress = last;
-      const page = await this.#read((records) => repliesAfter(records, after, this.#page));
+      const page = await this.#read((records) => notesAfter(records, kind, after, this.#page));
       const awaited = caller === undefined || page.length === 0 ? [] : await awaitedIn(caller.intake.store, page);
-      for (const { taskId } of awaited) caller?.requests?.lookFor(taskId);
+      if (kind === 'receipt') this.#receiptsMs += awaited.length * RECEIPT_PAUSE_MS;
+      else for (const { taskId } of awaited) caller?.requests?.lookFor(taskId);
       await caller?.requests?.untilLooked();
       await this.#remove(page.filter((one) => !awaited.includes(one)));
       last = page[this.#page - 1];
@@ -202,20 +222,18 @@ export class StoredReplies implements CommitPart {
 
   async #remove(addresses: readonly TaskAddress[]): Promise<void> {
     const { intake, isPaused } = this.#options;
-    const tombstones = await this.#read((records) =>
-      addresses.flatMap((address): StoreRecord[] => {
-        const note = records.noteHead(replyNoteOf(address));
-        return note !== null && intake.partitionOf(note.partition) !== null
-          ? [{ type: 'note', ...note, text: null }]
-          : [];
-      }),
+    const notes = await this.#read((records) =>
+      addresses
+        .flatMap((address) => notesOf(records, address))
+        .filter(({ partition }) => intake.partitionOf(partition) !== null),
     );
     // A stop and a move pause the pipeline, and expect no more commits.
-    if (tombstones.length === 0 || isPaused()) return;
+    if (notes.length === 0 || isPaused()) return;
     const addRecords = (_: Commit, draft: Draft): void => {
-      for (const tombstone of tombstones) draft.add(tombstone);
+      for (const note of notes) draft.add({ type: 'note', ...note, text: null });
     };
-    await this.#commit({ countOf: () => tombstones.length, addRecords }, {});
+    const count = notes.length + notes.flatMap(pieceNamesOf).length;
+    await this.#commit({ countOf: () => count, addRecords }, {});
   }
 
   async #commit(writer: RecordWriter, result: Commit['result']): Promise<void> {
@@ -227,8 +245,10 @@ export class StoredReplies implements CommitPart {
     await raceAbort(settled, signal);
   }
 
+  /** How many requests one commit can take. */
   get #page(): number {
-    return Math.min(PAGE, this.#options.intake.store.topic.own.current?.batchMax ?? Infinity);
+    const records = this.#options.intake.store.topic.own.current?.batchMax ?? Infinity;
+    return Math.max(1, Math.min(PAGE, Math.floor(records / REQUEST_RECORDS_MAX)));
   }
 
   #callerNamed(name: string) {

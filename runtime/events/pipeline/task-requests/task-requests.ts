@@ -33,6 +33,7 @@ import type { Intake } from '../intake/intake.ts';
 import { taskCountsOf } from '../tasks/task-status.ts';
 import type { Tasks } from '../tasks/tasks.ts';
 import type { Topics } from '../topics/topics.ts';
+import { LostRequests } from './lost-requests.ts';
 import { OldRequests } from './old-requests.ts';
 import type { RequestPeer, RequestPeers } from './request-peers.ts';
 import type { StoredReplies } from './stored-replies.ts';
@@ -48,6 +49,7 @@ interface TaskRequestsOptions {
   readonly replies: StoredReplies;
   readonly peers: RequestPeers;
   readonly topics: Topics;
+  readonly isPaused: () => boolean;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
   readonly signal: AbortSignal;
@@ -62,10 +64,12 @@ export class TaskRequests {
   #isCatchingUp = false;
   #watches: HandlerWatches | null = null;
   readonly #old: OldRequests;
+  readonly #lost: LostRequests;
 
   constructor(options: TaskRequestsOptions) {
     this.#options = options;
     this.#old = new OldRequests(options);
+    this.#lost = new LostRequests(options);
     const stop = options.intake.store.listen({ onRecord: (record) => this.#onRecord(record) });
     const close = (): void => {
       stop();
@@ -110,7 +114,8 @@ export class TaskRequests {
     const replyId = taskReplyId({ caller, taskId: task.id });
     events[unsent.eventIndex] = { topic, event: asRequest(event, replyTopicOf(pipeline), replyId) };
     const key = event.partitionkey == null ? null : String(event.partitionkey);
-    const request = { caller, pipeline, topic, key, sentMs: Math.floor(seams.clock.now()) };
+    const partitions = topics.named(topic).propagator.partitionCount() ?? 0;
+    const request = { caller, pipeline, topic, key, partitions, sentMs: Math.floor(seams.clock.now()) };
     return { ...change, task: { ...task, request } };
   }
 
@@ -154,8 +159,14 @@ export class TaskRequests {
     if (this.problem !== null) seams.log.warn(this.problem);
   }
 
+  /** Call it whenever a pipeline has loaded partitions. */
+  follow(): void {
+    this.#lost.searchSoon();
+    this.#follow(this.#awaited);
+  }
+
   /** Listens to whatever can end its open requests. Idempotent. */
-  follow(awaited = this.#awaited): void {
+  #follow(awaited: readonly string[]): void {
     const { peers, seams, signal } = this.#options;
     for (const name of awaited) for (const { replies } of this.#repliersNamed(name)) replies.follow();
     if (awaited.length > 0) this.#old.watch();
@@ -184,7 +195,8 @@ export class TaskRequests {
     if (record.type !== 'note' || !isTaskNote(record.name) || !record.text?.includes('"request"')) return;
     const task = taskIn(record);
     if (task?.request === undefined || task.status !== 'ready') return;
-    this.follow([task.request.pipeline]);
+    this.#lost.watch();
+    this.#follow([task.request.pipeline]);
     this.lookFor(task.id);
   }
 

@@ -69,8 +69,10 @@ export class TaskRecords implements CommitPart {
 
   countOf({ result }: Commit): number {
     let count = 0;
-    for (const { task, imported } of result.tasks ?? [])
+    for (const { task, imported } of result.tasks ?? []) {
       count += 3 + valueRecordsOf((task?.data.length ?? 0) + (imported?.value.length ?? 0));
+      if (imported?.lines) count += 2 + valueRecordsOf(imported.lines.length);
+    }
     return count;
   }
 
@@ -174,7 +176,7 @@ export class TaskRecords implements CommitPart {
     const status = replaces ? 'blocked' : 'ready';
     const added: StoredTask = { ref, home: partition, key, name, load, status, attempt: 1, dueMs, ...task, lineage };
     if (imported === undefined) return put(added, draft);
-    const { hasEnded, value, ...progress } = imported;
+    const { hasEnded, value, lines, ...progress } = imported;
     // Its outcome follows the events that this topic has now. An open task may have run where it came from.
     const end = hasEnded && ({ status: 'ended', dueMs: Math.floor(draft.nowMs) } as const);
     put(
@@ -182,6 +184,7 @@ export class TaskRecords implements CommitPart {
       draft,
     );
     if (value !== '') putNote(added, valueNameOf(ref), value, draft);
+    if (lines) this.streams.restore({ ...added, id: imported.id }, lines, draft);
   }
 }
 

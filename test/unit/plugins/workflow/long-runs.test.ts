@@ -268,6 +268,16 @@ t("a child's failure cancels its sibling, and retryRun continues both", async ()
   assert.equal(await result(), ['bad', 'slow']);
 });
 
+t("a call gets a child's result of 2 MB, and a program is told to read it with stateOf", async () => {
+  await open(async ({ key, step, call }) =>
+    key === 'k'
+      ? await call('child', 'in', { type: 'start', partitionkey: 'child' })
+      : await step('large', () => 'x'.repeat(2e6)),
+  );
+  await assert.rejects(topology.request('in', { type: 'start', partitionkey: 'k' }), /the run is done.*stateOf/);
+  assert.is(String((await state()).result).length, 2e6);
+});
+
 t('after a failure, map starts no more, and waits for the running items', async () => {
   await open(({ map, step, sleep }) =>
     map(

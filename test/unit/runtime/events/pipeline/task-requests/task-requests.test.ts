@@ -8,6 +8,8 @@ const t = suite('runtime/events/pipeline/task-requests');
 t.after.each(() => PathRig.closeAll());
 const DAY = 86_400_000;
 
+const shown = (text: string): string => (text.length > 100 ? `${text.length} characters` : text);
+
 /** An event's data is its `tasks`, and the state lists the outcomes. */
 const caller = defineHandler<undefined, string[]>({
   name: 'caller',
@@ -15,7 +17,7 @@ const caller = defineHandler<undefined, string[]>({
   create: () => ({
     handle: ({ data }) => ({ tasks: data, state: undefined }),
     onTask: ({ result, error }, { state = [] }) => ({
-      state: [...state, error ? `${error.code}${error.isUncertain ? '?' : ''}` : String(result)],
+      state: [...state, error ? `${error.code}${error.isUncertain ? '?' : ''}` : shown(String(result))],
     }),
   }),
 });
@@ -24,8 +26,10 @@ const child = defineHandler<undefined, string | null>({
   name: 'child',
   state: true,
   create: () => ({
-    handle({ type, data, traceparent }, { state, replyLater }) {
+    handle({ type, data, traceparent, priority }, { state, replyLater }) {
       if (type === 'bad') throw new NonRetryableError('bad');
+      if (type === 'priority') return { reply: priority };
+      if (type === 'large') return { reply: 'x'.repeat(Number(data)) };
       if (type === 'later') return { state: replyLater() };
       if (type === 'now') return { replies: [{ to: state, reply: data }] };
       return { reply: traceparent ?? data };
@@ -50,7 +54,10 @@ async function pair(more = {}) {
       rig.publish([`${rig.published.length}:a`], { data: { job }, ...attributes }),
     answer: (data: string) => rig.during(rig.pipelines.publish('jobs', [{ type: 'now', partitionkey: 'c', data }])),
     outcomes: () => rig.pipelines.keysOf('p').stateOf('a'),
-    stored: () => rig.pipelines.keysOf('child').query((all) => all.noteNames({ from: 'r/', before: 'r0', limit: 9 })),
+    stored: () =>
+      rig.pipelines
+        .keysOf('child')
+        .query((all) => all.noteNames({ from: '', before: '~', limit: 99 }).filter((name) => name.includes('r/'))),
     restartWith(...pipelines: object[]) {
       rig.options = { ...rig.options, config: { ...config, pipelines } };
       return rig.restart();
@@ -147,6 +154,89 @@ t('pipeline selects who replies, also a handler without state or after operators
   assert.equal(await outcomes(), ['plain', 'filtered']);
 });
 
+t('a reply can have 4 MB, and a sweep or an erase removes all its pieces', async () => {
+  const { rig, ask, outcomes, stored, restartWith } = await pair();
+  for (const data of [3_999_998, 3_999_999]) await ask(asking('large', { data }));
+  await rig.clock.advance(10_000);
+  assert.equal([await outcomes(), await stored()], [['3999998 characters', 'dead-letter'], []]);
+  await ask(asking('large', { data: 600_000, notbefore: new Date(rig.clock.now() + 1000).toISOString() }));
+  await restartWith(CHILD);
+  await rig.clock.advance(1000);
+  assert.is((await stored()).length, 5);
+  await rig.during(rig.pipelines.erase('c'));
+  assert.equal(await stored(), []);
+});
+
+const SHORT = { jobs: { propagator: { use: 'log', options: { partitions: 2, retentionMs: DAY } } } };
+const SPLIT = {
+  ...CHILD,
+  handler: { use: child, order: 'key' },
+  operators: [{ use: 'filter', options: { where: { part: 'data', is: 'yes' } } }],
+};
+const FAIR = { ...CHILD, handler: { use: child, limits: { perTenant: { perSecond: 0.001, burst: 1 } } } };
+
+for (const [name, replier] of Object.entries({ 'a handler': CHILD, 'a handler after operators': SPLIT })) {
+  t(`a request to ${name} ends once retention has dropped its event, unless the event was read`, async () => {
+    const { rig, ask, answer, outcomes } = await pair({ topics: SHORT, pipelines: [P, replier] });
+    const notbefore = new Date(rig.clock.now() + 4 * DAY).toISOString();
+    await ask(null, { data: { taken: asking('later'), delayed: asking('echo', { notbefore }) } });
+    await rig.pipelines.pause('child');
+    await rig.restart();
+    await ask(null, { data: { keyed: asking('echo'), keyless: asking('echo', { partitionkey: undefined }) } });
+    await rig.clock.advance(DAY / 24);
+    assert.is(await outcomes(), undefined);
+    await rig.restart(3 * DAY);
+    await rig.during(rig.pipelines.resume('child'));
+    await rig.clock.advance(60_000);
+    assert.equal(await outcomes(), ['cancelled?', 'cancelled?']);
+    assert.match(rig.lines.join(), /2 requests to pipeline child are cancelled.*retention/);
+    await rig.restart(DAY);
+    await answer('yes');
+    assert.equal(await outcomes(), ['cancelled?', 'cancelled?', 'yes', 'yes']);
+  });
+}
+
+t("requests that wait in a tenant's backlog or behind a parked event are not lost", async () => {
+  const parking = { ...CHILD, handler: { use: child, onPoison: 'park' } };
+  for (const replier of [FAIR, parking]) {
+    const { rig, ask, outcomes } = await pair({ pipelines: [P, { ...replier, inFlightMax: 4 }] });
+    await rig.during(rig.pipelines.publish('jobs', [{ type: 'bad', partitionkey: 'c' }]));
+    await ask(null, { data: Object.fromEntries(Array.from({ length: 40 }, (_, n) => [n, asking('echo')])) });
+    await rig.clock.advance(300_000);
+    assert.ok((rig.pipelines.status().pipelines[1]?.stored ?? 0) >= 40);
+    assert.is(await outcomes(), undefined);
+  }
+});
+
+t(
+  'a request ends if its error was never stored: after dedupeMs and a crash, or an erase without the caller',
+  async () => {
+    const topics = { jobs: { propagator: { use: 'log', options: { dedupeMs: DAY } } } };
+    const { rig, ask, outcomes, restartWith } = await pair({ topics });
+    await ask(asking('later', { id: 'same' }));
+    await restartWith(CHILD);
+    await rig.during(rig.pipelines.erase('c'));
+    await restartWith(P, CHILD);
+    await rig.clock.advance(60_000);
+    await ask(asking('echo', { id: 'twice' }));
+    let commits = 0;
+    // The event is published, and its result is committed.
+    const repair = rig.znodes.interfere(() => (++commits > 2 ? 'request lost' : 'none'));
+    await ask(asking('echo', { id: 'twice' }));
+    await rig.close();
+    repair();
+    await rig.restart();
+    await rig.clock.advance(60_000);
+    assert.equal(await outcomes(), ['cancelled?', 'yes', 'cancelled?']);
+  },
+);
+
+t('a request inherits its priority, unless it has its own', async () => {
+  const { ask, outcomes } = await pair();
+  for (const own of [{}, { priority: 5 }]) await ask(asking('priority', own), { priority: 1 });
+  assert.equal(await outcomes(), ['1', '5']);
+});
+
 t('a request continues its trace', async () => {
   const { ask, outcomes } = await pair();
   const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
@@ -172,7 +262,7 @@ t('status and the log name a request that has waited for a day, unless it has a 
   await rig.restart(DAY);
   await rig.clock.advance(DAY / 12);
   for (const text of [rig.status.tasks?.reason ?? '', rig.lines.join()])
-    assert.match(text, /task "job" of key "a" has waited for pipeline child since .*retention/);
+    assert.match(text, /task "job" of key "a" has waited for pipeline child since .*abort it/);
   await answer('at last');
   assert.is(rig.status.tasks?.reason, null);
 });
