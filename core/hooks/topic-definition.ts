@@ -117,7 +117,7 @@ function isThenable<Value>(value: Value | PromiseLike<Value>): value is PromiseL
 }
 
 /** Maps items one after another, so that a failure leaves no promise unobserved. */
-export function mapInTurn<Item, Next>(items: readonly Item[], map: (item: Item) => Maybe<Next>): Maybe<Next[]> {
+export function mapInOrder<Item, Next>(items: readonly Item[], map: (item: Item) => Maybe<Next>): Maybe<Next[]> {
   const results: Next[] = [];
   const rest = items.values();
   for (const item of rest) {
@@ -155,7 +155,7 @@ export function writeEvent<Event extends { readonly data?: unknown }>(topic: Top
 /** One event or several, as the topic stores them. @throws EventDataError */
 export function writeEvents(topic: TopicRef, given: EventInit | readonly EventInit[]): Maybe<readonly EventInit[]> {
   const events: readonly EventInit[] = Array.isArray(given) ? given : [given];
-  return typeof topic === 'string' ? events : mapInTurn(events, (event) => writeEvent(topic, event));
+  return typeof topic === 'string' ? events : mapInOrder(events, (event) => writeEvent(topic, event));
 }
 
 /** A handler's reply as it is stored. @throws EventDataError */

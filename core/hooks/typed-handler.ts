@@ -20,7 +20,7 @@ import {
   type Frozen,
   isTopicDefinition,
   type Maybe,
-  mapInTurn,
+  mapInOrder,
   type ReplyInitOf,
   readEvent,
   type TopicDefinition,
@@ -142,7 +142,7 @@ export function withTopic(handler: TaskHandler, topic: TopicDefinition): TaskHan
   }
   if (handleBatch !== undefined) {
     typed.handleBatch = (stored, handlings) =>
-      andThen(mapInTurn(stored, read), (events) => {
+      andThen(mapInOrder(stored, read), (events) => {
         const own = handlings.map((handling, at) => Object.assign(handling, { event: events[at] }));
         return checked(handleBatch.call(handler, events, own));
       });
@@ -160,7 +160,7 @@ function withCheckedReplies<Result>(returned: Result, topic: TopicDefinition): M
   return andThen(withCheckedReply(returned, topic), (result) => {
     if (!isRecord(result) || !Array.isArray(result.replies)) return result;
     const check = (one: unknown): Maybe<unknown> => (isLaterReply(one) ? withCheckedReply(one, topic) : one);
-    return andThen(mapInTurn(result.replies, check), (replies) => ({ ...result, replies }));
+    return andThen(mapInOrder(result.replies, check), (replies) => ({ ...result, replies }));
   });
 }
 
@@ -183,7 +183,7 @@ function withRequestTopics(result: unknown): Maybe<unknown> {
   const named = ([name, setting]: [string, unknown]) =>
     andThen(withTopicName(propertiesOf(setting).request), (request) => [name, { ...propertiesOf(setting), request }]);
   return refusing('a request', () =>
-    andThen(mapInTurn(typed, named), (all) => ({ ...result, tasks: { ...tasks, ...Object.fromEntries(all) } })),
+    andThen(mapInOrder(typed, named), (all) => ({ ...result, tasks: { ...tasks, ...Object.fromEntries(all) } })),
   );
 }
 
@@ -197,7 +197,7 @@ function withEventTopics(result: unknown): Maybe<unknown> {
   if (!isRecord(result) || !Array.isArray(result.events) || !result.events.some(isTyped)) return result;
   const emitted: readonly unknown[] = result.events;
   return refusing('an emitted event', () =>
-    andThen(mapInTurn(emitted, withTopicName), (events) => ({ ...result, events })),
+    andThen(mapInOrder(emitted, withTopicName), (events) => ({ ...result, events })),
   );
 }
 

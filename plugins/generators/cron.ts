@@ -62,7 +62,7 @@ export default defineGenerator({
     const missed = new MissedTimes({ calendar, catchUp, log });
     return (async function* () {
       // When the due time was computed: comparing both clocks with it shows by how much the clock was set since.
-      let from = momentOf(clock);
+      let from = readClocks(clock);
       // Every time up to here that follows the last event fires.
       let owedMs = from.nowMs;
       const readyMs = Math.min(standbySince ?? owedMs, owedMs);
@@ -72,7 +72,7 @@ export default defineGenerator({
       let due = calendar.next(isFirstRun ? readyMs : missed.resumeAfter(before.lastMs, readyMs));
       if (due === null) log.warn(`cron: ${schedule} never fires again`);
       for (let { made } = before; due !== null && (count === null || made < count); ) {
-        const at = momentOf(clock);
+        const at = readClocks(clock);
         const setByMs = at.nowMs - from.nowMs - (at.elapsedMs - from.elapsedMs);
         // A virtual clock skips the checks before it is set.
         const checkedMs = Math.max(from.nowMs + setByMs, due.getTime() > at.nowMs ? at.nowMs - WAIT_MS_MAX : -Infinity);
@@ -90,7 +90,7 @@ export default defineGenerator({
         const lastMs = due.getTime();
         const event = { type, time: due.toISOString(), ...(data === null ? {} : { data }) };
         yield hasCheckpoints ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
-        from = momentOf(clock);
+        from = readClocks(clock);
         const isOwed = (calendar.after(lastMs) ?? Infinity) <= Math.min(owedMs, from.nowMs);
         if (!isOwed) owedMs = from.nowMs;
         due = calendar.next(isOwed ? lastMs : missed.resumeAfter(Math.min(lastMs, owedMs), owedMs));
@@ -139,7 +139,7 @@ class MissedTimes {
   }
 }
 
-function momentOf(clock: Clock): { readonly nowMs: number; readonly elapsedMs: number } {
+function readClocks(clock: Clock): { readonly nowMs: number; readonly elapsedMs: number } {
   return { nowMs: clock.now(), elapsedMs: clock.elapsedMs() };
 }
 

@@ -147,7 +147,7 @@ export interface BufferedEvent {
 interface Expired {
   /** By time. */
   readonly events: readonly BufferedEvent[];
-  /** The lowest watermark at which they all expire; -Infinity if there are none. */
+  /** The lowest watermark at which they all expire; -Infinity if nothing waits. */
   readonly reachedMs: number;
 }
 

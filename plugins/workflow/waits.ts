@@ -183,7 +183,7 @@ class Wait extends Request {
  * Ends the wait that is next, with an event or at its deadline.
  * @param isDue  whether the turn's timer has reached a record's deadline
  * @param current  the turn's event
- * @returns false if there is none
+ * @returns false if no wait can end now
  */
 export async function endNextWait(
   replay: Replay,

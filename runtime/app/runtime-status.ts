@@ -26,7 +26,7 @@ export interface RuntimeStatus {
    * is unreachable.
    */
   readonly processes?: readonly ProcessStatus[];
-  /** Partitions that are stopped or have lost offsets. Absent if there are none. */
+  /** Partitions that are stopped or have lost offsets. Absent if all are healthy. */
   readonly damaged?: readonly DamagedPartition[];
   /** What removed or changed pipelines have left behind. Absent if nothing. */
   readonly leftBehind?: readonly Mismatch[];

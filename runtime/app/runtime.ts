@@ -37,7 +37,7 @@ import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { BrokerLags } from '../events/topics/groups/broker-lags.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
-import type { Owners } from './access/exposure.ts';
+import type { TrustedClients } from './access/exposure.ts';
 import { OwnZnodes } from './access/own-znodes.ts';
 import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
 import type { MomentKeeper } from './backup/moment.ts';
@@ -89,7 +89,7 @@ interface RuntimeParts {
   readonly inMemory: boolean;
   readonly log: Log;
   /** The identities that may use the runtime's own znodes. Null allows every client. */
-  readonly owners: Owners | null;
+  readonly trusted: TrustedClients | null;
   /** The web page and the control socket, closed once the pipelines have stopped. */
   readonly page: { close(): Promise<void> };
   readonly backup?: ContinuousBackup | undefined;
@@ -160,7 +160,7 @@ export class Runtime extends Operations {
   readonly #endState: () => void;
 
   /** @internal Use `start`. */
-  constructor({ ensemble, connect, connectString, observe, inMemory, log, page, owners, backup }: RuntimeParts) {
+  constructor({ ensemble, connect, connectString, observe, inMemory, log, page, trusted, backup }: RuntimeParts) {
     super();
     this.#ensemble = ensemble;
     this.#deleted = isHere(ensemble) ? ensemble.deleted : undefined;
@@ -172,7 +172,7 @@ export class Runtime extends Operations {
     this.#logObservers = new observe.LogObservers();
     this.#externalTopics = new observe.ExternalTopics();
     this.#warnOfJson = jsonWarnings(log, (topic) => this.#storesJson(topic));
-    this.#own = new OwnZnodes({ owners, client: () => this.#ownClient(), signal: this.#ending.signal, log });
+    this.#own = new OwnZnodes({ trusted, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
       const [{ openEventLog }, { clientZnodes }, { openingMoves }] = await Promise.all([
         import('../events/topics/open-event-log.ts'),
@@ -657,9 +657,9 @@ export class Runtime extends Operations {
   /** Members of a group share its events, so a consumer would take them from the pipeline. */
   #checkGroup(topic: string, group: string): void {
     const { strict = false, pipelines = [] } = this.#pipelines?.config ?? {};
-    const owner = pipelines.find((one) => one.storedName === group && one.topic === topic && isReader(one));
-    if (owner === undefined) return;
-    const problem = `a consumer in group ${group} takes events of topic ${topic} away from pipeline ${owner.name}: give it another group`;
+    const reader = pipelines.find((one) => one.storedName === group && one.topic === topic && isReader(one));
+    if (reader === undefined) return;
+    const problem = `a consumer in group ${group} takes events of topic ${topic} away from pipeline ${reader.name}: give it another group`;
     if (strict) throw new RangeError(problem);
     this.#log('warn', problem);
   }
@@ -677,7 +677,7 @@ export class Runtime extends Operations {
     });
   }
 
-  /** Joins the other processes with the same configuration. With replicas in this process there are none. */
+  /** Joins the other processes with the same configuration. A process with its own replicas runs alone. */
   async #joinOthers(name: string | null): Promise<Processes | null> {
     if (isHere(this.#ensemble)) return null;
     const { Processes } = await import('./processes/processes.ts');

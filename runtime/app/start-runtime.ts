@@ -12,7 +12,7 @@ import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { inEmptyContext } from '../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
-import { exposuresOf, ownersOf } from './access/exposure.ts';
+import { exposuresOf, trustedClientsOf } from './access/exposure.ts';
 import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
 import { projectOf } from './config/build-output.ts';
 import type { Configuration } from './config/configuration.ts';
@@ -167,8 +167,8 @@ async function openHere({
       return connectByBus({ ensemble, make: ObservableClient, options: clientOptions });
     };
     const { inMemory } = loaded.config.ensemble;
-    const owners = ownersOf(loaded.config.ensemble);
-    const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory, log, page, owners, backup });
+    const trusted = trustedClientsOf(loaded.config.ensemble);
+    const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory, log, page, trusted, backup });
     return page.serve({ runtime, begun: runtime.begin(loaded, start) });
   } catch (error) {
     await page.close();
@@ -197,8 +197,8 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
   const { connectString } = ensemble;
   const page = await startRequests({ connect: connectString }, loaded.config.ensemble, log);
   const connect: Connect = (clientOptions) => ensemble.connect(clientOptions);
-  const owners = ownersOf(loaded.config.ensemble);
-  const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory: false, log, page, owners });
+  const trusted = trustedClientsOf(loaded.config.ensemble);
+  const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory: false, log, page, trusted });
   const whenReached = async (signal: AbortSignal): Promise<void> => {
     const { reportsCommits } = await ensemble.reached(signal);
     const { config, origins } = loaded;

@@ -1,6 +1,6 @@
 /**
  * Chooses the next instance of a service (Curator's ProviderStrategy), from the available instances in a fixed order
- * and the last choice. Returns null if there are none.
+ * and the last choice. Returns null if the list is empty.
  *
  * How a provider picks an instance. `roundRobin` takes each in turn, `random` takes any, and `sticky` keeps the same
  * one until it disappears.

@@ -76,7 +76,7 @@ export class ConnectionStatistics {
   }
 }
 
-/** Last, smallest and largest size in bytes; -1 if there was none. */
+/** Last, smallest and largest size in bytes; -1 until a size is recorded. */
 export class SizeStatistics {
   last = -1;
   min = -1;

@@ -51,7 +51,7 @@ export class Summary {
     this.#buckets[bucket] = (this.#buckets[bucket] ?? 0) + 1;
   }
 
-  /** The value that a share (0 … 1) of all recorded values does not exceed; 0 if there are none. */
+  /** The value that a share (0 … 1) of all recorded values does not exceed; 0 until a value is recorded. */
   quantile(share: number): number {
     const wanted = Math.max(1, Math.ceil(share * this.#count));
     let seen = 0;

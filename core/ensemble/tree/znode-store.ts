@@ -304,7 +304,7 @@ export class ZnodeStore {
     const previous = records.int(row, Int.prevSibling);
     if (first === row) records.setInt(parent, Int.firstChild, next);
     else records.setInt(previous, Int.nextSibling, next);
-    // The next sibling gets our predecessor. If there is none, the predecessor is the new last child, which the first
+    // The next sibling gets our predecessor. Without a next one, the predecessor is the new last child, which the first
     // child records.
     if (next !== NO_ROW) records.setInt(next, Int.prevSibling, previous);
     else if (first !== row) records.setInt(first, Int.prevSibling, previous);

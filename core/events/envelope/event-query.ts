@@ -1,4 +1,4 @@
-/** Decides whether an event matches what somebody searches for. */
+/** Decides whether an event matches a search. */
 
 import { type CloudEvent, keyOf } from './envelope.ts';
 import type { ShownRecord } from './shown-record.ts';

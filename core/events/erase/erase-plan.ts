@@ -27,7 +27,7 @@ export interface EraseResult {
   readonly pipelines: readonly string[];
   /** The local topics that it covers, and how many records the keys had in each. */
   readonly topics: readonly { readonly topic: string; readonly records: number }[];
-  /** The keys that have no record in any of `topics`, perhaps because of a typo. Absent if there are none, or no topics. */
+  /** The keys that have no record in any of `topics`, perhaps because of a typo. Absent if every key has a record, or `topics` is empty. */
   readonly notFound?: readonly string[];
   /** For a prefix: how many keys have state, or records in `topics`, counted up to 100,000, and 20 of them. */
   readonly found?: { readonly count: number; readonly examples: readonly string[] };

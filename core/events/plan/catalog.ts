@@ -28,7 +28,7 @@ export interface Leftovers {
   readonly unhandled: number;
   /** Keys with state, of the handler or of operators. */
   readonly keys: number;
-  /** Of `keys`: the entries of operators, which belong to a partition. May be absent if there are none. */
+  /** Of `keys`: the entries of operators, which belong to a partition. May be absent instead of 0. */
   readonly operatorKeys?: number;
   readonly timers: number;
   readonly waiting: number;

@@ -3,6 +3,8 @@
  * chunks of at most `CHUNK_MAX`, so that a new key moves few others. Finding takes two binary searches.
  */
 
+import { lowerBound } from '../store/ordered-store.ts';
+
 const CHUNK_MAX = 512;
 
 export class SortedKeys {
@@ -13,7 +15,7 @@ export class SortedKeys {
   add(key: string): void {
     const index = this.#chunkOf(key);
     const chunk = this.#chunks[index] ?? [];
-    const place = firstAtOrAfter(chunk, key);
+    const place = lowerBound(chunk, key);
     if (chunk[place] === key) return;
     chunk.splice(place, 0, key);
     if (chunk.length > CHUNK_MAX) this.#chunks.splice(index + 1, 0, chunk.splice(CHUNK_MAX >>> 1));
@@ -23,7 +25,7 @@ export class SortedKeys {
   delete(key: string): void {
     const index = this.#chunkOf(key);
     const chunk = this.#chunks[index] ?? [];
-    const place = firstAtOrAfter(chunk, key);
+    const place = lowerBound(chunk, key);
     if (chunk[place] !== key) return;
     chunk.splice(place, 1);
     if (chunk.length === 0 && this.#chunks.length > 1) this.#chunks.splice(index, 1);
@@ -34,7 +36,7 @@ export class SortedKeys {
     const found: string[] = [];
     for (let index = this.#chunkOf(from); index < this.#chunks.length; index += 1) {
       const chunk = this.#chunks[index] ?? [];
-      for (let place = firstAtOrAfter(chunk, from); place < chunk.length; place += 1) {
+      for (let place = lowerBound(chunk, from); place < chunk.length; place += 1) {
         const key = chunk[place] ?? '';
         if (key >= below || found.length >= max) return found;
         found.push(key);
@@ -54,15 +56,4 @@ export class SortedKeys {
     }
     return low;
   }
-}
-
-function firstAtOrAfter(keys: readonly string[], key: string): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((keys[middle] ?? '') < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -154,7 +154,7 @@ export class TailedFile {
     return this.#warned(this.#splitter.push(this.#recent.subarray(known.length)));
   }
 
-  /** The bytes after the last line feed as a line; null if there are none. */
+  /** The bytes after the last line feed as a line; null if no bytes follow it. */
   takeUnfinishedLine(): Line | null {
     const line = this.#splitter?.end() ?? null;
     return line === null ? null : (this.#warned([line])[0] ?? null);

@@ -103,7 +103,7 @@ export class KafkaWriter {
       if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
       let partition = this.#partitioner.partitionOfEvent(event);
       // Events without a key take the partitions in turn, and can skip those without a leader.
-      for (let turn = 1; turn < partitions.length && partitions[partition]?.leader === -1; turn += 1) {
+      for (let tried = 1; tried < partitions.length && partitions[partition]?.leader === -1; tried += 1) {
         partition = this.#partitioner.partitionOfEvent(event);
       }
       return this.#recordOf(event, partition, now);

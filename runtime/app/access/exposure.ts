@@ -9,7 +9,7 @@ import { ensemblePorts } from '../../ensemble/replica/ensemble-ports.ts';
 import { hasTls, needsTlsKey } from '../../ensemble/security/security-config.ts';
 import { isLoopback } from '../../kit/loopback.ts';
 
-export interface Owners {
+export interface TrustedClients {
   /** The identities that the settings name. */
   readonly acl: readonly Acl[];
   /**
@@ -32,7 +32,7 @@ export const OPEN_CONNECTION =
   "the runtime's znodes are open: any client of that ensemble can change offsets and the stored configuration, and so make this process load any module on its machine";
 
 /** @returns null if no authentication is configured, or ACLs are not checked */
-export function ownersOf(config: EnsembleConfig): Owners | null {
+export function trustedClientsOf(config: EnsembleConfig): TrustedClients | null {
   if (config.connect === null) {
     const acl = [{ perms: Permission.all, ...RUNTIME_IDENTITY }];
     return hasAuthentication(config) && !config.skipAcl ? { acl, own: null } : null;
@@ -47,7 +47,7 @@ export function ownersOf(config: EnsembleConfig): Owners | null {
 }
 
 export function exposuresOf(config: EnsembleConfig): readonly Exposure[] {
-  const isClosed = ownersOf(config) !== null;
+  const isClosed = trustedClientsOf(config) !== null;
   if (config.connect !== null) {
     if (isClosed || hostsOf(config.connect).every(isLoopback)) return [];
     return [{ key: 'ensemble.connectAuth', message: `without connectAuth, ${OPEN_CONNECTION}` }];

@@ -1,10 +1,10 @@
 /**
  * Keeps `/threadkeeper` for the runtime and the super user, where authentication is configured.
  *
- * New znodes get the owners' ACL from the client. `claim` gives it to the existing ones, parents first, so that nobody can add a child
+ * New znodes get the trusted ACL from the client. `claim` gives it to the existing ones, parents first, so that nobody can add a child
  * behind its back. An ACL does not tell who wrote the data before, and a stored configuration names code to load. So `claim` leaves a
  * seal once all is closed, and only a configuration that was written after the seal is trusted. Others cannot forge the seal: its parent
- * has had the owners' ACL since its creation (aversion 0), so only an owner can have created it.
+ * has had the trusted ACL since its creation (aversion 0), so only a trusted client can have created it.
  * So each start reads these ACLs, and a rollback cannot go back beyond the seal.
  */
 
@@ -17,7 +17,7 @@ import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { isRetryable, retry } from '../../kit/retry.ts';
-import { OPEN_CONNECTION, type Owners } from './exposure.ts';
+import { OPEN_CONNECTION, type TrustedClients } from './exposure.ts';
 
 const ROOT = '/threadkeeper';
 const CONFIG_ROOT = `${ROOT}/config`;
@@ -30,7 +30,7 @@ const WINDOW = 256;
 
 interface OwnZnodesOptions {
   /** If null, the znodes are open to everyone. */
-  readonly owners: Owners | null;
+  readonly trusted: TrustedClients | null;
   readonly client: () => Client;
   readonly signal: AbortSignal;
   readonly log: Log;
@@ -43,9 +43,9 @@ export class OwnZnodes {
   #claim: Promise<void> | null = null;
 
   constructor(options: OwnZnodesOptions) {
-    const { owners } = options;
+    const { trusted } = options;
     this.#options = options;
-    this.#acl = owners === null ? null : [...(owners.own === null ? [] : [CREATOR]), ...owners.acl];
+    this.#acl = trusted === null ? null : [...(trusted.own === null ? [] : [CREATOR]), ...trusted.acl];
   }
 
   /** The ACL for a new znode, or undefined for the default. */
@@ -79,10 +79,10 @@ export class OwnZnodes {
   async readTrusted(path: string): Promise<Uint8Array | null> {
     return await this.#patiently(async (client) => {
       const found = await unlessAbsent(client.getData(path));
-      const owners = this.#acl;
-      if (found === null || owners === null) return found?.data ?? null;
+      const trusted = this.#acl;
+      if (found === null || trusted === null) return found?.data ?? null;
       const [now, seal] = await Promise.all([unlessAbsent(client.getAcl(path)), client.exists(SEAL)]);
-      const isClosed = now !== null && isSubset(now.acl, owners);
+      const isClosed = now !== null && isSubset(now.acl, trusted);
       return this.#claim !== null && isClosed && seal !== null && found.stat.mzxid > seal.czxid ? found.data : null;
     });
   }
@@ -98,23 +98,23 @@ export class OwnZnodes {
     for (const path of [SEAL_PARENT, SEAL]) await createIfAbsent(client, path, acl);
   }
 
-  /** @returns the owners' ACL as the servers store it; null if they give this process no identity */
+  /** @returns the trusted ACL as the servers store it; null if they give this process no identity */
   async #closeRoot(client: Client): Promise<readonly Acl[] | null> {
-    const { owners, log } = this.#options;
-    if (owners === null) return null;
-    if (owners.own === null) return await createIfAbsent(client, ROOT, owners.acl).then(() => owners.acl);
-    const asked = [CREATOR, ...owners.acl];
+    const { trusted, log } = this.#options;
+    if (trusted === null) return null;
+    if (trusted.own === null) return await createIfAbsent(client, ROOT, trusted.acl).then(() => trusted.acl);
+    const asked = [CREATOR, ...trusted.acl];
     try {
       await createIfAbsent(client, ROOT, asked);
       await client.setAcl(ROOT, asked);
     } catch (error) {
-      if (!isOutcome(error, 'INVALID_ACL') || owners.own === 'login' || owners.acl.length > 0) throw error;
+      if (!isOutcome(error, 'INVALID_ACL') || trusted.own === 'login' || trusted.acl.length > 0) throw error;
       log('warn', `the servers ignore the certificate of this process, so ${OPEN_CONNECTION}: set connectAuth`);
       return null;
     }
     const { acl } = await client.getAcl(ROOT);
     // Processes that share a login may have different certificates.
-    return acl.filter((entry) => owners.own === 'certificate' || entry.scheme !== 'x509' || isSubset([entry], asked));
+    return acl.filter((entry) => trusted.own === 'certificate' || entry.scheme !== 'x509' || isSubset([entry], asked));
   }
 
   /** Processes that start together remove and create the same znodes, so one may have to begin again. */

@@ -163,7 +163,7 @@ function find(tree: DataTree, path: string): Row {
 /**
  * Finds the files of one replica.
  * @param directory  the data directory of a server or an ensemble, the folder of one replica in it, or a version-2
- * @throws DataDirectoryError if there are none
+ * @throws DataDirectoryError if it finds no history
  */
 export function findHistory({ directory, logDirectory = directory, replica }: HistoryWhere): HistoryDirectories {
   const snapshots = resolve(directory);

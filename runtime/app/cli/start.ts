@@ -50,7 +50,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   };
   const standby = threads ?? new StandbyThreads({ count: 0, storage: 'files' });
   try {
-    const opened = await (join ? openInTurn(standby, start, stopped) : openOn(standby, start));
+    const opened = await (join ? openAsSuccessor(standby, start, stopped) : openOn(standby, start));
     if (opened === null) return ExitCode.ok;
     const { runtime, begun } = opened;
     runtime.onDeleted(() => process.exit(ExitCode.failure));
@@ -77,7 +77,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
 }
 
 /** For `--join`. @returns null if the process was stopped while it waited */
-async function openInTurn(
+async function openAsSuccessor(
   threads: StandbyThreads,
   options: RuntimeOptions,
   stopped: Promise<void>,

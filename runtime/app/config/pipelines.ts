@@ -340,9 +340,9 @@ function stateTopicProblems(pipelines: readonly PipelineConfig[]): Problem[] {
   return pipelines.flatMap(({ topic, to, handling }, index) => {
     const named = { topic, to, 'handling.deadLetter.topic': handling.deadLetter?.topic };
     return Object.entries(named).flatMap(([part, found]) => {
-      const owner = found === null || found === undefined ? undefined : stateOf.get(found);
-      if (found === null || found === undefined || owner === undefined) return [];
-      const expected = `another topic: this one holds the state of ${owner}`;
+      const stateful = found === null || found === undefined ? undefined : stateOf.get(found);
+      if (found === null || found === undefined || stateful === undefined) return [];
+      const expected = `another topic: this one holds the state of ${stateful}`;
       return { key: `pipelines[${index}].${part}`, expected, found };
     });
   });

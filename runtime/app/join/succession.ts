@@ -47,7 +47,7 @@ import {
 /** A handover is watched closely at first. */
 const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
 /** How long each newer guest gets to begin its takeover. One that takes longer is probably frozen. */
-const TURN_MS = 2000;
+const HEAD_START_MS = 2000;
 const ASK_EVERY_MS = 500;
 const NEWS_AFTER_MS = 5000;
 
@@ -130,11 +130,11 @@ export class Succession {
   async takeOver(onGuest: () => void, notBeforeMs = 0): Promise<OpenedRuntime | null> {
     try {
       for (;;) {
-        const turn = await this.#untilTurn(onGuest, notBeforeMs).catch((error: unknown) => {
+        const lock = await this.#untilLocked(onGuest, notBeforeMs).catch((error: unknown) => {
           if (!this.leaving.aborted) throw error;
         });
-        if (turn === undefined) return null;
-        const opened = await this.#open().finally(() => turn.release());
+        if (lock === undefined) return null;
+        const opened = await this.#open().finally(() => lock.release());
         if (opened !== null) return opened;
       }
     } finally {
@@ -166,7 +166,7 @@ export class Succession {
     if (!this.#isShared) rmSync(this.dataDir, { recursive: true, force: true });
   }
 
-  async #untilTurn(onGuest: () => void, notBeforeMs: number): Promise<DirectoryLock> {
+  async #untilLocked(onGuest: () => void, notBeforeMs: number): Promise<DirectoryLock> {
     const signal = this.leaving;
     let [ownedMs, lockedMs, askedMs] = [monotonicMs(), monotonicMs(), 0];
     let hasTold = false;
@@ -191,8 +191,8 @@ export class Succession {
         }
       } else if (monotonicMs() >= notBeforeMs) {
         const ahead = await this.#folder.countGuests(this.#ticket);
-        const turn = monotonicMs() - lockedMs >= ahead * TURN_MS && !signal.aborted ? this.#lockTurn() : null;
-        if (turn !== null) return turn;
+        const lock = monotonicMs() - lockedMs >= ahead * HEAD_START_MS && !signal.aborted ? this.#lockTakeover() : null;
+        if (lock !== null) return lock;
       }
       await pause(monotonicMs() - ownedMs < POLL_MS.firstFor ? POLL_MS.first : POLL_MS.later, null, { signal });
     }
@@ -251,13 +251,13 @@ export class Succession {
   async #checkPorts(signal: AbortSignal): Promise<void> {
     const { loaded } = this.start;
     while ((await newPorts(loaded, this.link, signal)).length > 0) {
-      const turn = this.#lockTurn();
+      const lock = this.#lockTakeover();
       try {
         // Asks again, because another guest may have taken over, with these ports, just before the lock.
-        if (turn !== null)
+        if (lock !== null)
           return await requireFreePorts(loaded.config.ensemble, await newPorts(loaded, this.link, signal));
       } finally {
-        turn?.release();
+        lock?.release();
       }
       await pause(POLL_MS.later, null, { signal });
     }
@@ -300,7 +300,7 @@ export class Succession {
   }
 
   /** One takeover at a time: a start checks its ports before it locks the directory, so two would find each other's checks. */
-  #lockTurn(): DirectoryLock | null {
+  #lockTakeover(): DirectoryLock | null {
     try {
       return lockDirectory(this.#folder.path, { onLost: () => {}, now: wallMs });
     } catch (error) {

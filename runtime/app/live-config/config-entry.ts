@@ -28,7 +28,7 @@ export interface ConfigEntry {
   readonly config: unknown;
   /** The paths of the omitted values. */
   readonly hidden: readonly Path[];
-  /** Checksums of the omitted URLs and headers. Absent if there are none. */
+  /** Checksums of the omitted URLs and headers. Absent if nothing was omitted. */
   readonly checksums?: Readonly<Record<string, number>>;
 }
 

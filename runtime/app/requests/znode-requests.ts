@@ -53,7 +53,7 @@ const aclEntry: Field<Acl> = {
 
 const path = text();
 /** Milliseconds since 1970. Default: now. */
-const moment = optional(count());
+const pastZxid = optional(count());
 const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
 const DATA = {
   /** Text, or base64 if `encoding` says so. null: no data. */
@@ -66,14 +66,14 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
     'read',
     {
       path,
-      at: moment,
+      at: pastZxid,
       from: count(0),
       limit: number({ min: 1, max: PAGE_MAX, whole: true, otherwise: 100 }),
       filter: optional(text()),
     },
     (listing, { host }) => listChildren(host, listing),
   ),
-  'znodes.read': answered('read', { path, at: moment }, (place, { host }) => readZnode(host, place)),
+  'znodes.read': answered('read', { path, at: pastZxid }, (place, { host }) => readZnode(host, place)),
   'znodes.create': answered(
     'change',
     { path, ...DATA, mode: oneOf(['persistent', 'persistentSequential', 'container'], 'persistent') },
@@ -96,11 +96,15 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
   'znodes.search': streamed('read', { path, text: text() }, (search, { host, signal }) =>
     searchNames(clientOf(host), search, signal),
   ),
-  'znodes.changes': answered('read', { path, from: count(), to: moment }, async ({ path: top, from, to }, { host }) => {
-    const end = to === null ? undefined : new Date(to);
-    const changes = await clientOf(host).diff(new Date(from), end, { path: top });
-    return { total: changes.length, changes: changes.slice(0, CHANGES_MAX).map(JSON_SHAPES.change) };
-  }),
+  'znodes.changes': answered(
+    'read',
+    { path, from: count(), to: pastZxid },
+    async ({ path: top, from, to }, { host }) => {
+      const end = to === null ? undefined : new Date(to);
+      const changes = await clientOf(host).diff(new Date(from), end, { path: top });
+      return { total: changes.length, changes: changes.slice(0, CHANGES_MAX).map(JSON_SHAPES.change) };
+    },
+  ),
   'znodes.blame': answered('read', { path }, async (params, { host }) =>
     JSON_SHAPES.blame(await clientOf(host).blame(params.path)),
   ),

@@ -48,7 +48,7 @@ export async function compareAndSet(client: Client, write: Write): Promise<numbe
   }
 }
 
-/** Removes the receipts below a znode, which keep it from being deleted. @returns false if there were none */
+/** Removes the receipts below a znode, which keep it from being deleted. @returns false if it had no receipts */
 export async function removeReceipts(client: Client, path: string): Promise<boolean> {
   const { children } = await persist(client, () => client.getChildren(path));
   const receipts = children.filter((name) => name.startsWith(RECEIPT));

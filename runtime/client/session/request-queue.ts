@@ -111,7 +111,7 @@ export class RequestQueue {
   }
 
   /**
-   * Takes all waiting frames as one buffer that the caller owns, or returns null if there are none. Their requests now
+   * Takes all waiting frames as one buffer that the caller owns, or returns null if no frame waits. Their requests now
    * count as sent.
    */
   takeOutbox(): Uint8Array | null {

@@ -89,6 +89,6 @@ export function uselessPauseMs(uselessCount: number): number {
   return nextDelayMs(RECONNECTION, uselessCount - USELESS_MAX, 0) ?? 0;
 }
 
-function wait(...momentsMs: readonly number[]): TimerAction {
-  return { type: 'wait', untilMs: Math.min(...momentsMs) };
+function wait(...timesMs: readonly number[]): TimerAction {
+  return { type: 'wait', untilMs: Math.min(...timesMs) };
 }

@@ -8,7 +8,7 @@ import { childOf } from '../requests/path.ts';
 import type { ChildrenState, ZnodeState } from './observe.ts';
 
 /** What is known about the order of events when a state is read. */
-export interface StepMoment {
+export interface StepZxids {
   /** Report only changes after this zxid; undefined: from the first state on. */
   readonly since: number | undefined;
   /** The highest zxid seen in a reply; the state that was read is at least as new. */
@@ -23,8 +23,8 @@ export interface KnownZnode {
 }
 
 /** @param before  null: nothing was read before @returns null if nothing has changed */
-export function znodeStep(before: ZnodeState | null, state: ZnodeState, moment: StepMoment): ZnodeCommit | null {
-  const { since, lastZxid } = moment;
+export function znodeStep(before: ZnodeState | null, state: ZnodeState, zxids: StepZxids): ZnodeCommit | null {
+  const { since, lastZxid } = zxids;
   if (before === null) {
     const isKnown = since === undefined || (state.type === 'present' && state.stat.mzxid <= since);
     if (isKnown) return null;
@@ -55,7 +55,7 @@ export function deletion(path: string, lastZxid: number): ZnodeCommit {
 export function childrenStep(
   before: ChildrenState | null,
   state: ChildrenState,
-  { since, lastZxid }: StepMoment,
+  { since, lastZxid }: StepZxids,
 ): ZnodeCommit | null {
   if (before === null && since === undefined) return null;
   if (before === null && state.type === 'present' && state.stat.pzxid <= (since ?? 0)) return null;

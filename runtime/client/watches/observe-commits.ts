@@ -15,7 +15,7 @@ import type { Client } from '../client.ts';
 import { checkSince, type FollowedPlace, type ZnodeCommit } from '../operations/following.ts';
 import { checkPath } from '../requests/path.ts';
 import { isClosing } from '../session/session-states.ts';
-import { childrenStep, type StepMoment, znodeStep } from './commit-steps.ts';
+import { childrenStep, type StepZxids, znodeStep } from './commit-steps.ts';
 import { watchChildren, watchZnode } from './observe.ts';
 import { TreeMirror } from './tree-mirror.ts';
 
@@ -88,7 +88,7 @@ function steps<State>(
   client: Client,
   since: number | undefined,
   states: Observable<State>,
-  stepTo: (before: State | null, state: State, moment: StepMoment) => ZnodeCommit | null,
+  stepTo: (before: State | null, state: State, zxids: StepZxids) => ZnodeCommit | null,
 ): Observable<ZnodeCommit> {
   return new Observable((subscriber) => {
     let before: State | null = null;

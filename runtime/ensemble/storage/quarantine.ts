@@ -14,7 +14,7 @@
  * - Once the replica has that leader's state, up to its UPTODATE message, it has every committed txn too, and may vote
  *   again (`clearResync`).
  *
- * If one of three replicas is damaged, the other two are a quorum. If two are, there is none, which is right: nobody
+ * If one of three replicas is damaged, the other two are a quorum. If two are, the quorum is lost, which is right: nobody
  * can know what was committed. Then, and for a single server, the operator has to restore a backup.
  *
  * The mark contains `acceptedEpoch`, because the replica must keep its promises. `currentEpoch` starts again from the

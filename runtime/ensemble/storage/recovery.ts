@@ -36,7 +36,7 @@ export interface RecoveredState {
 }
 
 export interface RecoveryReport {
-  /** The name of the loaded snapshot; null if there was none. */
+  /** The name of the loaded snapshot; null if no snapshot was found. */
   readonly snapshot: string | null;
   /** Newer snapshots that are incomplete or damaged. */
   readonly skippedSnapshots: readonly string[];

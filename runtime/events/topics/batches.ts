@@ -71,7 +71,7 @@ export function encodeEvents(events: readonly CloudEvent[], { stamp, nowMs, time
   }
 }
 
-/** The offset after the batches; null if there are none. */
+/** The offset after the batches; null without a batch. */
 export function endOfBatches(bytes: Buffer): number | null {
   let end: number | null = null;
   for (const { header } of batchesIn(bytes)) end = nextOffsetOf(header);

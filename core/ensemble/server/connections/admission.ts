@@ -1,6 +1,6 @@
 /**
  * Which requests may go to the leader, and when. A replica refuses at once what it can judge alone: requests that need
- * a quorum or a disk when there is none, that its own tree forbids, or that are too large. The leader decides the rest.
+ * a quorum or a disk that is unavailable, that its own tree forbids, or that are too large. The leader decides the rest.
  */
 
 import type { OutcomeCode } from '../../../kit/errors.ts';

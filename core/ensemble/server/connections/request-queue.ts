@@ -216,7 +216,7 @@ export class RequestQueue {
 
   /** Releases the syncs before the oldest write. */
   releaseSyncs(): void {
-    // This is on the path of every write, and nearly always there are none.
+    // This is on the path of every write, and nearly always has nothing to do.
     if (this.#requests.peek()?.kind === 'write') return;
     for (const request of this.#requests.items()) {
       if (request.kind === 'write') return;

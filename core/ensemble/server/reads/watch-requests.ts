@@ -39,7 +39,7 @@ export function answerCheckWatches(tree: DataTree, connection: Connection, xid: 
   else refuse(tree, connection, xid, 'NO_WATCHER');
 }
 
-/** Removes all watches of a type. Fails if there were none. */
+/** Removes all watches of a type. Fails if no such watch is set. */
 export function answerRemoveWatches(tree: DataTree, connection: Connection, xid: number, body: JuteReader): void {
   const { path, type } = readCheckWatchesRequest(body);
   let hasRemoved = false;

@@ -33,7 +33,7 @@ export class LatestOffsets {
     return true;
   }
 
-  /** The last offset noted for a key; -1 when there is none. */
+  /** The last offset noted for a key; -1 for an unknown key. */
   of(key: string): number {
     return this.#byKey.get(key) ?? -1;
   }

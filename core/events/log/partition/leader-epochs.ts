@@ -23,7 +23,7 @@ export class LeaderEpochs {
     this.#starts = [...starts];
   }
 
-  /** -1 when there was none. */
+  /** -1 before the first epoch. */
   get latest(): number {
     return this.#starts.at(-1)?.epoch ?? -1;
   }

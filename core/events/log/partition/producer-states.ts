@@ -40,7 +40,7 @@ export interface ProducerState {
   /** The last ones, ascending; none after the epoch has risen. */
   readonly batches: readonly ProducerBatch[];
   readonly coordinatorEpoch: number;
-  /** Where its open transaction begins; null when there is none. */
+  /** Where its open transaction begins; null outside a transaction. */
   readonly transactionOffset: number | null;
 }
 

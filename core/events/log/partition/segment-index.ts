@@ -122,8 +122,8 @@ function ascends(values: readonly number[]): boolean {
   return values.every((value, index) => value > (values[index - 1] ?? -1));
 }
 
-/** Index of the last value that is at most `limit` in an ascending list; -1 when none is. */
-function lastAtMost(values: readonly number[], limit: number): number {
+/** Index of the last value that is at most `limit` in an ascending list; -1 if all are greater. */
+export function lastAtMost(values: readonly number[], limit: number): number {
   let low = 0;
   let high = values.length;
   while (low < high) {

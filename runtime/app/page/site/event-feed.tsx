@@ -19,7 +19,7 @@ export interface Feed {
   readonly rows: readonly Row[];
   readonly problems: readonly string[];
   readonly examined: number;
-  /** Where older events continue; null: there are none. */
+  /** Where older events continue; null at the oldest event. */
   readonly next: readonly number[] | null;
   readonly isBusy: boolean;
 }
@@ -28,7 +28,7 @@ type SearchPage = Pick<Feed, 'problems' | 'examined' | 'next'> & { readonly even
 
 const PAGE = 50;
 const ROWS_MAX = 500;
-/** A search goes on by itself until it has a page or has examined this many events. */
+/** A search continues by itself until it has a page or has examined this many events. */
 const EXAMINED_MAX = 200_000;
 const NOTHING: Feed = { rows: [], problems: [], examined: 0, next: null, isBusy: false };
 
@@ -39,10 +39,10 @@ interface FeedOptions {
   readonly before: unknown;
   readonly isLive: boolean;
   /** Another number loads the feed again. */
-  readonly turn: number;
+  readonly refreshes: number;
 }
 
-export function useFeed({ query, before, isLive, turn }: FeedOptions): Feed & { readonly older: () => void } {
+export function useFeed({ query, before, isLive, refreshes }: FeedOptions): Feed & { readonly older: () => void } {
   const [feed, setFeed] = useState<Feed>({ ...NOTHING, isBusy: before !== null });
   const loading = useRef(new AbortController());
   const load = (run: (update: Update, signal: AbortSignal) => Promise<void>): void => {
@@ -66,7 +66,7 @@ export function useFeed({ query, before, isLive, turn }: FeedOptions): Feed & { 
       } while (isLive && !signal.aborted);
     });
     return () => own.abort();
-  }, [key, isLive, turn]);
+  }, [key, isLive, refreshes]);
   return {
     ...feed,
     older: () => load((update, signal) => search({ query, before: feed.next, from: feed }, update, signal)),

@@ -34,7 +34,7 @@ export function Events({ topic, partitions, params, published }: EventsProps): J
     time: '',
   });
   const [isLive, setLive] = useState(!isLogged);
-  const [turn, setTurn] = useState(0);
+  const [refreshes, setRefreshes] = useState(0);
   const bind = (name: keyof typeof form) => ({
     value: form[name],
     onValue: (value: string) => setForm((last) => ({ ...last, [name]: value })),
@@ -47,7 +47,7 @@ export function Events({ topic, partitions, params, published }: EventsProps): J
   };
   const before = isLogged ? beforeOf(form) : null;
   const canFollow = before === null || before === 'end';
-  const feed = useFeed({ query, before, isLive: isLive && canFollow, turn: isLogged ? turn + published : 0 });
+  const feed = useFeed({ query, before, isLive: isLive && canFollow, refreshes: isLogged ? refreshes + published : 0 });
   return (
     <>
       <div class="form toolbar">
@@ -67,7 +67,7 @@ export function Events({ topic, partitions, params, published }: EventsProps): J
           Live
         </button>
         {isLogged && (
-          <button type="button" onClick={() => setTurn(turn + 1)}>
+          <button type="button" onClick={() => setRefreshes(refreshes + 1)}>
             Refresh
           </button>
         )}

@@ -59,8 +59,8 @@ export function Letters({ pipeline, children }: { pipeline: string; children?: C
   const [letters, setLetters] = useState<readonly DeadLetter[] | null>(null);
   const [matched, setMatched] = useState(0);
   const [problem, setProblem] = useState<string | null>(null);
-  const [turn, setTurn] = useState(0);
-  const again = (): void => setTurn((last) => last + 1);
+  const [refreshes, setRefreshes] = useState(0);
+  const again = (): void => setRefreshes((last) => last + 1);
   const text = useSettled(JSON.stringify(given(filter)));
   useEffect(() => {
     const ending = new AbortController();
@@ -78,7 +78,7 @@ export function Letters({ pipeline, children }: { pipeline: string; children?: C
       if (!ending.signal.aborted) setProblem(wordsOf(error));
     });
     return () => ending.abort();
-  }, [pipeline, text, turn]);
+  }, [pipeline, text, refreshes]);
   const change = (name: keyof Filter) => (value: string) => setFilter({ ...filter, [name]: value });
   return (
     <>

@@ -52,7 +52,7 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
           ),
           one.type,
           <KeyLink key="key" name={one.key} />,
-          <Moment key="time" ms={one.atMs} />,
+          <EventTime key="time" ms={one.atMs} />,
           one.attempt,
           <span key="failure" class="problem">
             {one.failure}
@@ -173,7 +173,7 @@ export function Keys({ pipeline: { name, topic }, initial }: { pipeline: Pipelin
               rows={timers.answer.map((one) => [
                 one.name,
                 <KeyLink key="key" name={one.key} />,
-                <Moment key="due" ms={one.atMs} />,
+                <EventTime key="due" ms={one.atMs} />,
                 <Excerpt key="data" value={one.data} />,
               ])}
             />
@@ -186,7 +186,7 @@ export function Keys({ pipeline: { name, topic }, initial }: { pipeline: Pipelin
 }
 
 /** A time, and how far it is from now. */
-function Moment({ ms }: { readonly ms: number }): JSX.Element {
+function EventTime({ ms }: { readonly ms: number }): JSX.Element {
   return (
     <>
       <When ms={ms} /> <span class="quiet nowrap">{distanceText(ms)}</span>

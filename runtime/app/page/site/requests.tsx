@@ -37,8 +37,8 @@ function useLoaded<Answer>(
   everyMs: number,
 ): Asked<Answer> {
   const [state, setState] = useState<Omit<Asked<Answer>, 'again'>>({ answer: null, problem: null });
-  const [turn, setTurn] = useState(0);
-  const again = useCallback(() => setTurn((last) => last + 1), []);
+  const [refreshes, setRefreshes] = useState(0);
+  const again = useCallback(() => setRefreshes((last) => last + 1), []);
   useEffect(() => {
     const ending = new AbortController();
     const { signal } = ending;
@@ -60,7 +60,7 @@ function useLoaded<Answer>(
       ending.abort();
       clearTimeout(timer);
     };
-  }, [key, turn]);
+  }, [key, refreshes]);
   return { ...state, again };
 }
 

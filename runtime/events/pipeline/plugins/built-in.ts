@@ -40,7 +40,7 @@ const MODULES: Readonly<Record<StepKind, Readonly<Record<string, string>>>> = {
   },
 };
 
-/** The URL of the built-in module; null if there is none. */
+/** The URL of the built-in module; null if no built-in plugin has this name. */
 export function builtInUrl(kind: StepKind, name: string): string | null {
   const path = Object.hasOwn(MODULES[kind], name) ? MODULES[kind][name] : undefined;
   return path === undefined ? null : new URL(path, DIRECTORY).href;

@@ -25,7 +25,7 @@ import type { Topic } from '../topics/topic.ts';
 
 interface ReplacementOptions {
   readonly pipeline: Pipeline;
-  /** Takes over from `pipeline` in a rename. Default: `pipeline` itself goes on. */
+  /** Takes over from `pipeline` in a rename. Default: `pipeline` itself continues. */
   readonly successor?: Pipeline;
   /** Null: the pipeline is new. */
   readonly old: CheckedPipeline | null;

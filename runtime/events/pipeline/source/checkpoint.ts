@@ -30,7 +30,7 @@ interface CheckpointLocation {
   readonly signal: AbortSignal;
 }
 
-/** The last committed checkpoint; null if there is none. Waits for the ensemble. @throws Error if the znode does not hold JSON */
+/** The last committed checkpoint; null before the first one. Waits for the ensemble. @throws Error if the znode does not hold JSON */
 export async function readCheckpoint({ znodes, path, seams, signal }: CheckpointLocation): Promise<unknown> {
   const found = await retry(() => znodes.read(path), { time: seams, signal });
   return found === null || found.data.length === 0 ? null : parse(Buffer.from(found.data).toString('utf8'), path);

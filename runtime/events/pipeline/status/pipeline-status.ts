@@ -57,15 +57,15 @@ export interface SinkStatus {
   readonly tenants?: readonly TenantStatus[];
   /** Why the pipeline cannot read ahead, so that tenants and priorities wait in the order of the topic. Absent if it can. */
   readonly readAheadProblem?: string;
-  /** The named limiters that its handler or its tasks have used. Absent if there are none. */
+  /** The named limiters that its handler or its tasks have used. Absent until one is used. */
   readonly limiters?: readonly LimiterStatus[];
   /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
   readonly splitKeys?: number;
-  /** Keys with the label `problem`, which need attention. Absent if there are none. */
+  /** Keys with the label `problem`, which need attention. Absent instead of 0. */
   readonly problemKeys?: number;
-  /** Keys whose label `status` is `failed`, such as the failed runs of a workflow. Absent if there are none. */
+  /** Keys whose label `status` is `failed`, such as the failed runs of a workflow. Absent instead of 0. */
   readonly failedKeys?: number;
-  /** Timers that are more than a second late, and why. Null if there are none. */
+  /** Timers that are more than a second late, and why. Null if all are on time. */
   readonly lateTimers: LateTimers | null;
   /** The estimated memory used by waiting events, and by state and timers unless they are on disk. `stateMiB` limits it. */
   readonly storeBytes: number;

@@ -201,7 +201,7 @@ export class Topic {
 interface PublishContext {
   readonly topic: Topic;
   readonly seams: Seams;
-  /** Removes and handles the events that the topic will never accept. Default: there are none. */
+  /** Removes and handles the events that the topic will never accept. Default: all events stay. */
   readonly removeUnacceptable?: RemoveUnacceptable;
 }
 

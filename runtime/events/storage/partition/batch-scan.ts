@@ -227,7 +227,7 @@ export class BatchScan {
     return batch.length >= BATCH_HEADER_SIZE && readBatchHeader(batch, 0).baseOffset >= this.#nextOffset;
   }
 
-  /** Where the next whole batch begins; null if there is none. It is in the chunk then. */
+  /** Where the next whole batch begins, which is then in the chunk; null if no whole batch follows. */
   #search(from: number): number | null {
     for (let position = from; position + BATCH_HEADER_SIZE <= this.#end; ) {
       const at = this.#chunk.load(position, BATCH_HEADER_SIZE);

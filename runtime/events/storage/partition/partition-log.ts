@@ -395,7 +395,7 @@ export class PartitionLog {
     }
   }
 
-  /** The first record with a time at or after `timeMs`; null when there is none. */
+  /** The first record with a time at or after `timeMs`; null if all are older. */
   offsetAt(timeMs: number, isolation: Isolation): OffsetAndTime | null {
     this.#checkOpen();
     return this.#reader.offsetAt(timeMs, { from: this.startOffset, to: this.#visibleTo(isolation) });

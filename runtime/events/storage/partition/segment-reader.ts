@@ -68,7 +68,7 @@ export class SegmentReader {
     return runs.result();
   }
 
-  /** The first record with a time at or after `timeMs`, below `to`; null when there is none. */
+  /** The first record with a time at or after `timeMs`, below `to`; null if all are older. */
   offsetAt(timeMs: number, { from, to }: { readonly from: number; readonly to: number }): OffsetAndTime | null {
     for (const segment of this.#segments) {
       if (segment.facts.maxTimeMs < timeMs || segment.bytes === 0) continue;
@@ -226,7 +226,7 @@ class Runs {
     return { batches: this.#views, first: this.#first ?? this.#from, next: this.next, loss: null };
   }
 
-  /** The batches before a loss; if there are none, the loss. */
+  /** The batches before a loss, or the loss itself if it comes first. */
   stoppedBy(loss: Loss, to: number): BatchesRead {
     return this.isEmpty ? { batches: [], first: this.#from, next: Math.min(loss.next, to), loss } : this.result();
   }

@@ -6,6 +6,8 @@
  * Nothing is kept while nobody reads: pipelines of this process get their batches from the writer.
  */
 
+import { lastAtMost } from '../../../../core/events/log/partition/segment-index.ts';
+
 interface Block {
   readonly bytes: Buffer;
   used: number;
@@ -78,16 +80,4 @@ function readBlock({ offsets, places, bytes, used, endOffset }: Block, from: num
   }
   const view = bytes.subarray(beginAt, places[end] ?? used);
   return { view, first: offsets[begin] as number, next: offsets[end] ?? endOffset };
-}
-
-/** Index of the last value that is at most `limit`, in an ascending list that begins with one. */
-function lastAtMost(values: readonly number[], limit: number): number {
-  let low = 1;
-  let high = values.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((values[middle] as number) <= limit) low = middle + 1;
-    else high = middle;
-  }
-  return low - 1;
 }
