@@ -5,25 +5,15 @@
  * exceeded.
  */
 
-import { complete, number, type ValuesOf } from './fields.ts';
-
-const delay = (otherwise: number) => number({ min: 0, max: 2 ** 31 - 1, whole: true, otherwise });
-
-export const RETRY_SETTINGS = {
-  /** Total number of attempts, including the first. 1: no retries. */
-  attempts: number({ min: 1, max: 1000, whole: true, otherwise: 5 }),
-  /** Delay before the second attempt. It doubles with each further attempt. */
-  delayMs: delay(100),
-  /** Maximum delay. */
-  maxDelayMs: delay(10_000),
+export interface RetryPolicy {
+  /** Total number of attempts, including the first. */
+  readonly attempts: number;
+  /** Delay before the second attempt. It doubles with each further attempt, up to `maxDelayMs`. */
+  readonly delayMs: number;
+  readonly maxDelayMs: number;
   /** Maximum fraction of the delay that is subtracted at random. */
-  jitter: number({ min: 0, max: 1, otherwise: 0.5 }),
-};
-
-export interface RetryPolicy extends ValuesOf<typeof RETRY_SETTINGS> {}
-
-/** The default policy for events whose handler failed. */
-export const RETRY_DEFAULTS: RetryPolicy = Object.freeze(complete(RETRY_SETTINGS));
+  readonly jitter: number;
+}
 
 /** For operations that are retried until they succeed. What they need may be down for a moment, or for an hour. */
 export const PATIENCE: RetryPolicy = Object.freeze({

@@ -6,6 +6,7 @@
  */
 
 import { isError } from '../../kit/errors.ts';
+import { number } from '../../kit/fields.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 
 /**
@@ -154,3 +155,17 @@ function ownStack({ name, message, stack }: Error): string {
   if (typeof stack !== 'string' || stack === '') return `${name}: ${message}`;
   return stack.startsWith(name) ? stack : stack.replace(/^[\w$]*/, () => name);
 }
+
+const delay = (otherwise: number) => number({ min: 0, max: 2 ** 31 - 1, whole: true, otherwise });
+
+/** What the `retry` settings of events and tasks share. */
+export const RETRY_SETTINGS = {
+  /** Total number of attempts, including the first. 1: no retries. */
+  attempts: number({ min: 1, max: 1000, whole: true, otherwise: 5 }),
+  /** Delay before the second attempt. It doubles with each further attempt. */
+  delayMs: delay(100),
+  /** Maximum delay. */
+  maxDelayMs: delay(10_000),
+  /** Maximum fraction of the delay that is subtracted at random. */
+  jitter: number({ min: 0, max: 1, otherwise: 0.5 }),
+};

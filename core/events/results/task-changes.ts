@@ -15,11 +15,10 @@ import {
 import { losslessJson } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
 import { propertiesOf } from '../../kit/properties.ts';
-import { RETRY_SETTINGS } from '../../kit/retry.ts';
 import type { StandardIssue } from '../../kit/standard-schema.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import { endText, type NewTask, type PlainError, TASK_VALUE_MAX, type TaskChange } from '../tasks/task-record.ts';
-import { failureOf, NonRetryableError } from './failure.ts';
+import { failureOf, NonRetryableError, RETRY_SETTINGS } from './failure.ts';
 
 const TASKS_MAX = 1000;
 const NAME_MAX = 1024;

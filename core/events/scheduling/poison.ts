@@ -9,9 +9,9 @@
  */
 
 import { number } from '../../kit/fields.ts';
-import { nextDelayMs, RETRY_SETTINGS, type RetryPolicy } from '../../kit/retry.ts';
+import { nextDelayMs, type RetryPolicy } from '../../kit/retry.ts';
 import type { DeadLetter } from '../contracts.ts';
-import type { Failure } from '../results/failure.ts';
+import { type Failure, RETRY_SETTINGS } from '../results/failure.ts';
 
 /**
  * `dead-letter`  give the event up, keep it with its cause, and continue with its key
