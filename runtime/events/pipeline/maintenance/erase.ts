@@ -127,7 +127,7 @@ export class Erasure {
   }
 
   async preview(): Promise<EraseResult> {
-    this.#findInStores();
+    await this.#wait(this.#findInStores());
     return await this.#eraseTopics(await this.#localEnds(), 'count');
   }
 
@@ -162,7 +162,7 @@ export class Erasure {
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
       if (intent.ends === null) {
         await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.gate.passed())));
-        this.#findInStores();
+        await this.#wait(this.#findInStores());
         await this.#wait(Promise.all(this.#sinks.map((sink) => sink.erase(this.#keys))));
         for (const { letters } of this.#pipelines) letters.erase(this.#keys);
         await this.#writeTombstones();
@@ -218,12 +218,12 @@ export class Erasure {
   }
 
   /** State in memory or on Kafka is in no local topic. */
-  #findInStores(): void {
+  async #findInStores(): Promise<void> {
     const { prefix } = this.#keys;
     if (prefix === null) return;
     const range = pageRange({ prefix, limit: ERASE_KEYS_MAX });
     for (const { mirror } of this.#sinks.map(({ intake }) => intake.store))
-      for (const key of mirror.attempt(() => mirror.read((records) => records.keyNames(range))) ?? [])
+      for (const key of await mirror.whenReady(() => mirror.read((records) => records.keyNames(range))))
         this.#found.add(key);
   }
 
