@@ -91,8 +91,8 @@ defineHandler({
   name: 'asking',
   tasks: true,
   create: () => ({
-    handle: () => ({ tasks: { ask: { request: { topic: orders, event: { type: 'ask', data: { kind: 'paid' } } } } } }),
-    onTask: ({ result }: TaskOutcome<ReplyInitOf<typeof orders>>) => ({ state: result?.price.toFixed() }),
+    handle: () => ({ tasks: { ask: { request: { topic: orders, event: { type: 'pay', data: { kind: 'paid' } } } } } }),
+    onTask: ({ result }: TaskOutcome<ReplyInitOf<typeof orders>>) => ({ state: result?.price.toString() }),
   }),
 });
 defineHandler({ name: 'a', tasks: true, create: () => ({ handle: (_, { key }) => ({ state: key.length }) }) });
