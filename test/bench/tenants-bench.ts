@@ -24,7 +24,7 @@ export async function tenantsBench({ directory, isQuick, only, repeats, record }
   const taken = conditions(directory);
   const [backlog, tenants, most] = isQuick ? [5000, 1000, 5000] : [100_000, 10_000, 1_000_000];
   const rows = [
-    ...(['instant', 'events'] as const).map((kind) => ({ part: 'read', kind, jobs: backlog, tenants: 1 })),
+    ...(['instant', 'pooled', 'events'] as const).map((kind) => ({ part: 'read', kind, jobs: backlog, tenants: 1 })),
     ...(['events', 'tasks'] as const).flatMap((kind) =>
       [tenants, most].map((jobs) => ({ part: 'memory', kind, jobs, tenants })),
     ),
@@ -42,7 +42,7 @@ export async function tenantsBench({ directory, isQuick, only, repeats, record }
     ...MEASURES.map((what) => showSpread(spreadOf(results.flatMap((result) => result[what] ?? [])))),
   ]);
   const note =
-    '- Jobs of so many tenants, with one replica. `instant` handles them without tenants; the others keep them waiting. The rows `memory` take RSS and heap after 45 s of rest.';
+    '- Jobs of so many tenants, with one replica. `instant` handles them without tenants on the main thread, and `pooled` on a pool thread; the others keep them waiting. The rows `memory` take RSS and heap after 45 s of rest.';
   const text = ['## Tenants', showConditions(taken), note, markdownTable([HEADS, ...cells])].join('\n\n');
   process.stdout.write(`${text}\n`);
   if (record) recordSection('tenants', text);

@@ -1,12 +1,13 @@
 /** One run of the bench of tenants, in a process of its own: publishes a backlog, and measures how the pipeline reads it. */
 
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { start } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 
 export interface TenantsRun {
-  /** `instant`: a handler that returns at once, without tenants. The others never finish their jobs. */
-  readonly kind: 'instant' | 'events' | 'tasks';
+  /** `instant`: a handler that returns at once, without tenants; `pooled`: the same on a pool thread. The others never finish their jobs. */
+  readonly kind: 'instant' | 'pooled' | 'events' | 'tasks';
   readonly jobs: number;
   readonly tenants: number;
   readonly dataDir: string;
@@ -38,6 +39,7 @@ function work(key = ''): Promise<undefined> {
 
 const use = {
   instant: () => {},
+  pooled: join(import.meta.dirname, 'instant-handler.js'),
   events: defineHandler({ name: 'jobs', create: () => ({ handle: ({ partitionkey }) => work(partitionkey) }) }),
   tasks: defineHandler({
     name: 'jobs',
@@ -45,18 +47,22 @@ const use = {
     create: () => ({ handle: () => ({ tasks: { job: {} } }), runTask: ({ key }) => work(key), onTask: () => {} }),
   }),
 }[kind];
-const handler = { use, concurrency: SLOTS, timeoutMs: 3_600_000, limits: kind === 'instant' ? {} : { perTenant: {} } };
+const isInstant = kind === 'instant' || kind === 'pooled';
+const handler = { use, concurrency: SLOTS, timeoutMs: 3_600_000, limits: isInstant ? {} : { perTenant: {} } };
 const pipelines = [{ name: 'jobs', topic: 'jobs', handler }];
 const runtime = await start({
   config: { ensemble: { clientPort: 0, replicas: 1, dataDir }, propagator: 'log', pipelines },
 });
 
 async function untilRead(count: number): Promise<void> {
-  for (;;) {
+  for (const sinceMs = performance.now(); ; ) {
     const { handled = 0, stored = 0, inFlight = 0 } = runtime.pipelines.status().pipelines[0] ?? {};
     // A few events count as both.
-    if ((kind === 'events' ? stored + Math.min(inFlight, BATCH) : handled) >= count) return;
-    await pause(tenants > 100 ? 500 : 20);
+    const read = kind === 'events' ? stored + Math.min(inFlight, BATCH) : handled;
+    if (read >= count) return;
+    // A status takes time too, so it asks often only near the end.
+    const leftMs = ((performance.now() - sinceMs) * (count - read)) / Math.max(1, read);
+    await pause(tenants > 100 ? 500 : Math.min(100, 2 + leftMs / 3));
   }
 }
 
@@ -80,7 +86,7 @@ const perSecond = jobs / ((performance.now() - startMs) / 1000);
 const { user, system } = process.cpuUsage(before);
 if (tenants > 1) await pause(REST_MS);
 const { rss, heapUsed } = process.memoryUsage();
-const passed = kind !== 'instant' && tenants === 1 ? await passedBySmallTenant() : null;
+const passed = !isInstant && tenants === 1 ? await passedBySmallTenant() : null;
 const memory = { peakMiB: process.resourceUsage().maxRSS / 1024, rssMiB: rss / 2 ** 20, heapMiB: heapUsed / 2 ** 20 };
 const result: TenantsResult = { perSecond, cpuSeconds: (user + system) / 1e6, ...memory, passed };
 process.stdout.write(`\n${JSON.stringify(result)}`, () => process.exit(0));
