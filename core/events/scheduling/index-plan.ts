@@ -41,7 +41,7 @@ export interface ToStore {
 export class IndexPlan {
   policy: IndexPolicy = 'nothing';
   readonly #delayed = new Fifo<PendingEvent>();
-  readonly #wanted = new Set<KeyQueue>();
+  #wanted = new Set<KeyQueue>();
   readonly #long = new Set<KeyQueue>();
 
   get hasWork(): boolean {
@@ -101,6 +101,8 @@ export class IndexPlan {
       queue.isStoreDeferred = mustDefer(queue);
       if (queue.isStoreDeferred || takeFrom(queue, taken, max)) this.#wanted.delete(queue);
     }
+    // A set that lives long keeps its past members in memory: see `TransientMap`.
+    if (this.#wanted.size < max) this.#wanted = new Set(this.#wanted);
     while (taken.length < max) {
       const event = this.#delayed.shift();
       if (event === undefined) break;

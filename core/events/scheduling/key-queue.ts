@@ -36,6 +36,8 @@ export class KeyQueue {
   mayHaveSet = false;
   /** Some of its events may be only in the store: see fair/gap.ts. */
   mayHaveGap = false;
+  /** Owned by `FairQueues`, which imports this file. */
+  member: object | null = null;
   /** It moves to the index once its first event is finished. */
   isStoreDeferred = false;
   /** When one of its events last started, or else the queue began; elapsed time. */

@@ -604,6 +604,7 @@ export class Scheduler {
       backlog &&
       new FairQueues(fairness, backlog, {
         by,
+        queues: () => this.#queues.all(),
         open: (key, partition, now) => this.#queues.open(by === 'key' ? key : `partition ${partition}`, now.elapsedMs),
         load: (queue, events, now) => this.#load(queue, events, now),
         unload: (queue, events) => this.#unload(queue, new Set(events)),
@@ -616,7 +617,8 @@ export class Scheduler {
       this.#rank(event, event.joinedMs + (this.#clockOffsetMs ?? 0));
       event.shrink();
     }
-    for (const queue of queues) this.#reschedule(Object.assign(queue, { isReady: false, mayHaveGap: false }));
+    for (const queue of queues)
+      this.#reschedule(Object.assign(queue, { isReady: false, mayHaveGap: false, member: null }));
   }
 
   #rank(event: PendingEvent, sinceMs: number): void {

@@ -38,6 +38,7 @@ const NO_RANK: Rank = { priority: DEFAULT_PRIORITY, stamp: 0 };
 /** What it needs of the scheduler. */
 export interface QueueHost {
   readonly by: 'key' | 'partition';
+  queues(): readonly KeyQueue[];
   open(key: string | null, partition: number, now: Moment): KeyQueue;
   /** Puts stored events before the queue's cursor. */
   load(queue: KeyQueue, events: readonly WaitingEvent[], now: Moment): void;
@@ -75,7 +76,6 @@ export class FairQueues {
   readonly #backlog: Backlog;
   readonly #host: QueueHost;
   readonly #rotation: Rotation<LaneWork>;
-  readonly #members = new Map<KeyQueue, Member>();
   /** Queues that became ready, and have no lane yet. */
   readonly #arrived = new Fifo<Member>();
   /** Ready queues that begin with a `setState`. They wait for no tenant. */
@@ -136,7 +136,7 @@ export class FairQueues {
   /** Counts each tenant's waiting events. It may read the store. */
   survey(): ReturnType<typeof waitingEventsOf> {
     if (this.#mustLoad) this.#loadLanes();
-    return waitingEventsOf(this.#members.keys(), this.#backlog.byTenant);
+    return waitingEventsOf(this.#host.queues(), this.#backlog.byTenant);
   }
 
   wake(elapsedMs: number): void {
@@ -163,7 +163,7 @@ export class FairQueues {
     member.running = active;
     member.outages = outages;
     queue.isReady = false;
-    this.#sets.delete(queue);
+    if (this.#sets.size > 0) this.#sets.delete(queue);
     if (cursor === null) this.#endWait(queue);
     else if (!this.#longWaiting.has(queue)) this.#waiting.add(queue);
   }
@@ -180,7 +180,7 @@ export class FairQueues {
 
   onClosed(queue: KeyQueue): void {
     for (const entry of this.#memberOf(queue).passed) this.#rewind(entry);
-    this.#members.delete(queue);
+    queue.member = null;
   }
 
   // Starting
@@ -358,11 +358,21 @@ export class FairQueues {
   }
 
   #memberOf(queue: KeyQueue): Member {
-    let member = this.#members.get(queue);
-    if (member !== undefined) return member;
+    // Only this method sets it.
+    if (queue.member !== null) return queue.member as Member;
     const tenant = tenantOf(queue.key);
-    member = { queue, tenant, lane: null, running: 0, outages: 0, passed: [], dueMs: 0, order: 0, heapPosition: -1 };
-    this.#members.set(queue, member);
+    const member = {
+      queue,
+      tenant,
+      lane: null,
+      running: 0,
+      outages: 0,
+      passed: [],
+      dueMs: 0,
+      order: 0,
+      heapPosition: -1,
+    };
+    queue.member = member;
     queue.mayHaveGap = queue.key !== null;
     return member;
   }
