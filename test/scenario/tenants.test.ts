@@ -54,6 +54,8 @@ t('a seek clears the backlog, and a rename, a rebuild and dropping the settings 
       /p: tenant "a" has 0 running and 1499 waiting.*perTenant.perSecond/,
     );
     await (await runtime.eventLog()).seek('in', 'p', 'end');
+    // It has to wait for the sweep.
+    await runtime.erase('a/7');
     await runtime.publish('in', jobs('b', 200, 1));
     await untilStored(199);
     await eventually(async () => (await runtime.pipelines.lag('p')) === 199);
