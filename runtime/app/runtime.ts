@@ -113,8 +113,6 @@ interface StartContext {
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
-  /** Gets the pipelines' warnings, instead of the console. */
-  readonly log?: Log;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
   readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
   /** Waits until the ensemble can be used. Default: no wait. */
@@ -553,17 +551,16 @@ export class Runtime extends Operations {
 
   async #startPipelines(
     loaded: LoadedConfig,
-    { pipelines: wantsPipelines = true, onRunning, log: givenLog }: StartContext,
+    { pipelines: wantsPipelines = true, onRunning }: StartContext,
     znodes: ZnodesWithChildren,
   ): Promise<Pipelines> {
     const { config: whole, directory, file } = loaded;
-    const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }, { pipelineSeams }] =
+    const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }] =
       await Promise.all([
         import('../events/pipeline/pipelines.ts'),
         import('../events/shared/tree-access/client-tree.ts'),
         import('./move/topic-places.ts'),
         import('./local-topics.ts'),
-        import('../events/shared/seams.ts'),
         // `close` needs this module; loading it then could fail for lack of file descriptors.
         import('../kit/bus/control.ts'),
       ]);
@@ -595,7 +592,6 @@ export class Runtime extends Operations {
     });
     return await startPipelines({
       ...(wantsPipelines ? { localTopics } : {}),
-      seams: pipelineSeams(givenLog),
       config,
       catalog: await this.#openCatalog(loaded, { znodes, wantsPipelines }),
       directory,

@@ -38,7 +38,7 @@ export interface StartOptions {
   readonly cwd?: string;
   /** Set it to false to run only the ensemble. Default true. */
   readonly pipelines?: boolean;
-  /** Gets the runtime's log lines and the pipelines' warnings. Default: stderr. */
+  /** Where log lines go. Default: stderr. */
   readonly log?: Log;
   /** Ends a start that waits for its backup, or restores it: `start` then rejects with the signal's reason. */
   readonly signal?: AbortSignal;

@@ -43,11 +43,6 @@ export function recentLines(): readonly RecentLine[] {
   return recent;
 }
 
-export function keepLine({ level, source, text }: LogLine): void {
-  recent.push({ timeMs: wallMs(), level, source, text });
-  if (recent.length > RECENT_MAX) recent.shift();
-}
-
 const PINO_LEVELS: Readonly<Record<LogLevel, number>> = Object.freeze({ info: 30, warn: 40, error: 50 });
 
 let format: LogFormat = 'text';
@@ -67,7 +62,9 @@ export function createLog(source: string): Log {
 
 /** @param output  Default: stderr */
 export function writeLog(line: LogLine, output: 'log' | 'error' = 'error'): void {
-  keepLine(line);
+  const { level, source, text } = line;
+  recent.push({ timeMs: wallMs(), level, source, text });
+  if (recent.length > RECENT_MAX) recent.shift();
   console[output](withoutEscapes(format === 'json' ? jsonLine(line) : textLine(line)));
 }
 

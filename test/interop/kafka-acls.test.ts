@@ -26,6 +26,7 @@ let broker: ApacheKafka;
 let admin: Admin;
 let runtime: Runtime | null = null;
 const lines: string[] = [];
+const { error: tell } = console;
 
 function right(operation: keyof typeof OPERATIONS, resource: keyof typeof RESOURCES, name: string): Acl {
   return {
@@ -63,7 +64,7 @@ async function begin(topic: string): Promise<Runtime> {
   const handler = { use: testPlugin('scripted-handler'), threads: 0 };
   const pipelines = [{ name: topic, topic, propagator: propagator(), handler }];
   const config = { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines };
-  runtime = await start({ config, log: (_level, text) => void lines.push(text) });
+  runtime = await start({ config, log: (line: unknown) => void lines.push(JSON.stringify(line)) });
   await runtime.publish(topic, [event('first')]);
   await eventually(() => script.calls.includes('first'));
   return runtime;
@@ -79,6 +80,7 @@ function writeToken(directory: string, user: string): string {
 
 acls.before(async () => {
   useRecommendedKafkaClient();
+  console.error = (line: string) => void lines.push(line);
   const config = {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     ...SHORT_SESSION,
@@ -101,6 +103,7 @@ acls.after.each(async () => {
   runtime = null;
 });
 acls.after(async () => {
+  console.error = tell;
   await admin.close();
   await broker.stop();
 });

@@ -29,8 +29,10 @@ let broker: ApacheKafka;
 let runtime: Runtime | null = null;
 /** What plugins log. */
 const lines: string[] = [];
+const { error: tell } = console;
 
 kafka.before(async () => {
+  console.error = (line: string) => void lines.push(line);
   broker = await startApacheKafka({ config: SHORT_SESSION });
 });
 kafka.before.each(() => {
@@ -42,6 +44,7 @@ kafka.after.each(async () => {
   runtime = null;
 });
 kafka.after(async () => {
+  console.error = tell;
   await broker.stop();
 });
 
@@ -57,7 +60,7 @@ async function begin(topic: string, propagator: CheckedPropagator): Promise<Runt
       ensemble: { inMemory: true, clientPort: 0, replicas: 1 },
       pipelines: [{ name: topic, topic, propagator, handler }],
     },
-    log: (_level, text) => void lines.push(text),
+    log: () => undefined,
   });
   return runtime;
 }
@@ -224,10 +227,7 @@ kafka('the wait for replies has its own connection, so it holds up no commit', a
   const servers = await startTestEnsemble({ replicas: 1 });
   const handler = defineHandler({ name: 'echo', create: () => ({ handle: ({ data }) => ({ reply: data }) }) });
   const pipelines = [{ name: 'echo', topic: 'echo', propagator: propagatorAt(broker), handler }];
-  const shared = await start({
-    config: { ensemble: { connect: servers.connectString }, pipelines },
-    log: (_level, text) => void lines.push(text),
-  });
+  const shared = await start({ config: { ensemble: { connect: servers.connectString }, pipelines }, log: () => {} });
   subscribe(channel, record);
   try {
     assert.is(await shared.request('echo', { type: 'call', data: 7 }), 7);

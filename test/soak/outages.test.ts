@@ -24,14 +24,17 @@ let zookeeper: ApacheEnsemble;
 let kafka: ApacheKafka;
 let runtime: Runtime | null = null;
 const lines: string[] = [];
+const { error: tell } = console;
 
 t.before(async () => {
   // Plugins log there.
+  console.error = (line: string) => void lines.push(line);
   [zookeeper, kafka] = await Promise.all([startApacheZooKeeper(), startApacheKafka({ config: SHORT_SESSION })]);
 });
 t.after(async () => {
   await runtime?.close();
   await Promise.all([zookeeper.stop(), kafka.stop()]);
+  console.error = tell;
 });
 
 async function begin(): Promise<Runtime> {

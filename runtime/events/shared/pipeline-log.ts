@@ -2,14 +2,14 @@
  * The log of pipelines: each line names its pipeline and step. `namedLog` adds a name.
  *
  * `info` texts of steps go to stdout unchanged, because they are the output of many pipelines and programs read them; only
- * with JSON logs do they get the log's fields. Warnings go to stderr, or to the `log` that a program gives to `start`.
+ * with JSON logs do they get the log's fields. Warnings go to stderr.
  */
 
 import type { FailureCause } from '../../../core/events/contracts.ts';
 import { failureOf } from '../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import type { PluginError } from '../../../core/kit/errors.ts';
-import { keepLine, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
+import { type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
 
 type Write = (line: LogLine) => void;
 
@@ -32,21 +32,10 @@ class NamedLog implements PluginLog {
   }
 }
 
-function toConsole(line: LogLine): void {
+export const consoleLog: PluginLog = new NamedLog((line) => {
   if (line.level === 'info' && logFormat() === 'text') console.log(line.text);
   else writeLog(line, line.level === 'info' ? 'log' : 'error');
-}
-
-export const consoleLog: PluginLog = new NamedLog(toConsole, []);
-
-/** Sends warnings to a program's own log. The web page still shows them. */
-export function warningsTo(log: Log): PluginLog {
-  return new NamedLog((line) => {
-    if (line.level === 'info') return toConsole(line);
-    keepLine(line);
-    log(line.level, `${line.source}: ${line.text}`, line.stack);
-  }, []);
-}
+}, []);
 
 /** Logs the failures of plugins' hooks, with the stack of the original error. */
 export function logPluginErrors(log: PluginLog): (error: PluginError) => void {

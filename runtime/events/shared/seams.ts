@@ -4,7 +4,7 @@ import type { Moment } from '../../../core/events/envelope/event-times.ts';
 import type { Clock, PluginLog } from '../../../core/hooks/steps.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
-import { consoleLog, warningsTo } from './pipeline-log.ts';
+import { consoleLog } from './pipeline-log.ts';
 
 export interface Seams {
   readonly clock: Clock;
@@ -53,9 +53,4 @@ export const SYSTEM_SEAMS: Seams = Object.freeze({ clock: systemClock, random: M
 /** The system's clock and randomness, with the runtime's log. */
 export function seamsWith(log: Log): Seams {
   return { ...SYSTEM_SEAMS, log: { info: (text) => log('info', text), warn: (text) => log('warn', text) } };
-}
-
-/** @param log  a program's own, if it has given one */
-export function pipelineSeams(log: Log | undefined): Seams {
-  return log === undefined ? SYSTEM_SEAMS : { ...SYSTEM_SEAMS, log: warningsTo(log) };
 }
