@@ -297,7 +297,7 @@ export interface ScannedEvents {
   /** The offset after the chunk, and the offset at which the scan ends. */
   readonly next: number;
   readonly end: number;
-  /** Names the records that the topic is known to have lost, also outside the scan. Absent or empty if there are none. */
+  /** Names the records that the topic is known to have lost, also outside the scan. Absent or empty if nothing is lost. */
   readonly losses?: string;
 }
 

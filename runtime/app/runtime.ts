@@ -555,15 +555,14 @@ export class Runtime extends Operations {
     znodes: ZnodesWithChildren,
   ): Promise<Pipelines> {
     const { config: whole, directory, file } = loaded;
-    const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }] =
-      await Promise.all([
-        import('../events/pipeline/pipelines.ts'),
-        import('../events/shared/tree-access/client-tree.ts'),
-        import('./move/topic-places.ts'),
-        import('./local-topics.ts'),
-        // `close` needs this module; loading it then could fail for lack of file descriptors.
-        import('../kit/bus/control.ts'),
-      ]);
+    const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }] = await Promise.all([
+      import('../events/pipeline/pipelines.ts'),
+      import('../events/shared/tree-access/client-tree.ts'),
+      import('./move/topic-places.ts'),
+      import('./local-topics.ts'),
+      // `close` needs this module; loading it then could fail for lack of file descriptors.
+      import('../kit/bus/control.ts'),
+    ]);
     const config = wantsPipelines ? whole : { ...whole, propagator: null, topics: {}, pipelines: [] };
     const eventLog: EventLogAccess = {
       topic: async (name, ...asked) => {

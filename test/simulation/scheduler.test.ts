@@ -5,7 +5,7 @@
  */
 
 import type { DeadLetter, Delivery } from '../../core/events/contracts.ts';
-import type { Moment } from '../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../core/events/envelope/event-times.ts';
 import type { ToStore } from '../../core/events/scheduling/index-plan.ts';
 import type { PendingEvent } from '../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../core/events/scheduling/scheduler.ts';
@@ -202,7 +202,7 @@ class World {
     return this.#committed.filter((one) => one.key === key).length;
   }
 
-  get #now(): Moment {
+  get #now(): Instant {
     return { elapsedMs: this.#nowMs, wallMs: this.#nowMs };
   }
 

@@ -9,7 +9,7 @@
 import type { CloudEvent } from './envelope.ts';
 
 /** The same moment on both clocks. */
-export interface Moment {
+export interface Instant {
   /** For pauses and rates: never goes back. */
   readonly elapsedMs: number;
   /** For points in time, milliseconds since 1970: jumps when the machine's clock is set. */

@@ -14,7 +14,7 @@
 import { invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
-import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
+import { type Instant, isExpired, timesOf } from '../envelope/event-times.ts';
 import type { KeyMatcher } from '../envelope/key-selection.ts';
 import { firingOf, isFiring } from '../state/key-record.ts';
 import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/record-format.ts';
@@ -216,7 +216,7 @@ export class Scheduler {
   }
 
   /** Milliseconds until `wake` has something to do, or the rate allows a start; null if nothing waits for a time. */
-  waitMs({ elapsedMs, wallMs }: Moment): number | null {
+  waitMs({ elapsedMs, wallMs }: Instant): number | null {
     const waitMs = Math.min(
       this.#isDueHeldUp ? Infinity : (this.#due.first?.dueMs ?? Infinity) - wallMs,
       (this.#fair?.nextMs ?? Infinity) - elapsedMs,
@@ -235,7 +235,7 @@ export class Scheduler {
   }
 
   /** The earliest events of a kind. Visits every queue, or everything that waits for a time. */
-  unfinished(selection: UnfinishedSelection, now: Moment): readonly UnfinishedEvent[] {
+  unfinished(selection: UnfinishedSelection, now: Instant): readonly UnfinishedEvent[] {
     return unfinishedIn({ queues: this.#queues, due: this.#due.items }, selection, now);
   }
 
@@ -279,7 +279,7 @@ export class Scheduler {
   }
 
   /** Takes deliveries, in the order of their offsets. */
-  offer(deliveries: readonly Delivery[], now: Moment): void {
+  offer(deliveries: readonly Delivery[], now: Instant): void {
     const { hasTimes, hasTimers } = this.#settings;
     this.wake(now);
     for (const delivery of deliveries) {
@@ -295,7 +295,7 @@ export class Scheduler {
   }
 
   /** Takes events from the index, by ascending id, before any delivery or timer of their partitions. */
-  restore(waiting: Iterable<WaitingEvent>, now: Moment): void {
+  restore(waiting: Iterable<WaitingEvent>, now: Instant): void {
     this.#followClock(now);
     for (const { partition, stored, delivery = null } of waiting) {
       const isDelayed = stored.as === AS_DELAYED;
@@ -316,7 +316,7 @@ export class Scheduler {
   }
 
   /** Moves everything whose time has come. Call it before `peek`. */
-  wake(now: Moment): void {
+  wake(now: Instant): void {
     this.#followClock(now);
     this.#fair?.wake(now.elapsedMs);
     while (!this.#isDueHeldUp) {
@@ -329,7 +329,7 @@ export class Scheduler {
   }
 
   /** The event that `takeRun` would start with; null if none may start. */
-  peek(now: Moment): PendingEvent | null {
+  peek(now: Instant): PendingEvent | null {
     for (;;) {
       if (this.counts.committing - this.#counts.withCredit.committing >= COMMITTING_MAX) return null;
       while (this.timers.hasReleased && this.#hasRoomForTimer && this.#admitTimer(now));
@@ -349,7 +349,7 @@ export class Scheduler {
    * and an event that has failed before, comes by itself.
    * @param taken  the list to add them to
    */
-  takeRun(max: number, now: Moment, taken: PendingEvent[] = []): readonly PendingEvent[] {
+  takeRun(max: number, now: Instant, taken: PendingEvent[] = []): readonly PendingEvent[] {
     const first = this.peek(now);
     if (first === null) return taken;
     taken.push(first);
@@ -394,7 +394,7 @@ export class Scheduler {
   }
 
   /** The event has failed, and its key waits for the next attempt. */
-  retry(event: PendingEvent, retry: Omit<Retry, 'type' | 'isCounted'>, now: Moment, message = ''): void {
+  retry(event: PendingEvent, retry: Omit<Retry, 'type' | 'isCounted'>, now: Instant, message = ''): void {
     if (event.isDiscarded) return this.putBack(event);
     const { atMs, attempt, isAlone, outage } = retry;
     const queue = this.#requeue(event, 'retry');
@@ -479,7 +479,7 @@ export class Scheduler {
   cancel(
     matches: (event: PendingEvent) => boolean,
     running: 'discard' | 'finish',
-    now: Moment,
+    now: Instant,
   ): readonly PendingEvent[] {
     const delayed = this.#due.items.filter(({ status }) => status === 'delayed');
     const held = [...this.#queues.all().flatMap((queue) => queue.events()), ...delayed];
@@ -630,7 +630,7 @@ export class Scheduler {
     if (stored.rank !== undefined && event.status !== 'revoked') this.#settings.backlog?.take(stored);
   }
 
-  #load(queue: KeyQueue, events: readonly WaitingEvent[], now: Moment): void {
+  #load(queue: KeyQueue, events: readonly WaitingEvent[], now: Instant): void {
     const { cursor } = queue;
     const later = cursor === null ? [] : queue.removeWhere(({ sequence }) => sequence >= cursor.sequence);
     this.restore(events, now);
@@ -652,7 +652,7 @@ export class Scheduler {
   }
 
   /** The due queue is in wall time. Retries and rates are durations, so they move along when the wall clock is set. */
-  #followClock({ wallMs, elapsedMs }: Moment): void {
+  #followClock({ wallMs, elapsedMs }: Instant): void {
     const stepMs = wallMs - elapsedMs - (this.#clockOffsetMs ?? wallMs - elapsedMs);
     this.#clockOffsetMs = wallMs - elapsedMs;
     if (Math.abs(stepMs) <= CLOCK_STEP_MS) return;
@@ -661,14 +661,14 @@ export class Scheduler {
     if (stepMs < 0) this.timers.forgetMarks();
   }
 
-  #delay(event: PendingEvent, dueMs: number, { wallMs }: Moment): void {
+  #delay(event: PendingEvent, dueMs: number, { wallMs }: Instant): void {
     this.#counts.move(event, 'delay');
     this.#due.add(dueMs, event);
     const isCrowded = this.#counts.withCredit.delayed > this.#settings.setAsideMax;
     if (event.hasCredit && (isCrowded || dueMs - wallMs > LONG_WAIT_MS)) this.index.wantDelayed(event);
   }
 
-  #joinDelayed(event: PendingEvent, now: Moment): void {
+  #joinDelayed(event: PendingEvent, now: Instant): void {
     if (event.delivery.schemaFault !== undefined) this.#expire(event, now);
     else this.#join(event, now);
   }
@@ -687,7 +687,7 @@ export class Scheduler {
    * The delivery's own key's timer goes first if it came due before the delivery was stored. One other timer joins too, so
    * that a backlog of events cannot starve the timers.
    */
-  #admitTimersBefore({ partition, key, offset }: Delivery, now: Moment): void {
+  #admitTimersBefore({ partition, key, offset }: Delivery, now: Instant): void {
     this.timers.readTo(partition, offset);
     let hasOwn = false;
     while (key !== null && this.counts.overdue > 0) {
@@ -701,13 +701,13 @@ export class Scheduler {
   }
 
   /** @returns whether a timer has joined its queue */
-  #admitTimer(now: Moment): boolean {
+  #admitTimer(now: Instant): boolean {
     const timer = this.#settings.hasTimers ? this.timers.takeReleased() : null;
     if (timer !== null) this.#joinTimer(timer, now);
     return timer !== null;
   }
 
-  #joinTimer(timer: PendingTimer, now: Moment): void {
+  #joinTimer(timer: PendingTimer, now: Instant): void {
     const { partition, key } = timer;
     if (timer.kind === 'timer')
       timer.delivery = firingOf(
@@ -718,7 +718,7 @@ export class Scheduler {
     this.#join(timer, now);
   }
 
-  #join(event: PendingEvent, now: Moment): KeyQueue {
+  #join(event: PendingEvent, now: Instant): KeyQueue {
     const queue = this.#queues.open(this.#keyOf(event), now.elapsedMs);
     if (event.stored !== null && isSet(event.delivery)) event.kind = 'set';
     else if (event.stored !== null && isOutcome(event.delivery)) event.kind = 'outcome';
@@ -737,7 +737,7 @@ export class Scheduler {
     return this.#settings.by === 'key' ? event.delivery.key : `partition ${event.partition}`;
   }
 
-  #append(queue: KeyQueue, event: PendingEvent, { elapsedMs }: Moment): void {
+  #append(queue: KeyQueue, event: PendingEvent, { elapsedMs }: Instant): void {
     this.#sequence += 1;
     event.sequence = this.#sequence;
     event.joinedMs = elapsedMs;
@@ -761,7 +761,7 @@ export class Scheduler {
   }
 
   /** Its key does not wait for it, so it gets a queue of its own. */
-  #expire(event: PendingEvent, now: Moment): void {
+  #expire(event: PendingEvent, now: Instant): void {
     const queue = this.#queues.open(null, now.elapsedMs);
     if (event.status !== 'queued') this.#counts.move(event, 'join');
     this.#counts.move(event, 'end');
@@ -771,7 +771,7 @@ export class Scheduler {
   }
 
   /** Ends the event's wait, whatever it waits for. */
-  #withdraw(event: PendingEvent, now: Moment): void {
+  #withdraw(event: PendingEvent, now: Instant): void {
     if (event.status === 'delayed') {
       this.#due.remove(event);
       return this.#expire(event, now);
@@ -786,7 +786,7 @@ export class Scheduler {
     this.#reschedule(queue);
   }
 
-  #cancelIfMarked(event: PendingEvent, now: Moment): boolean {
+  #cancelIfMarked(event: PendingEvent, now: Instant): boolean {
     if (this.marks.size === 0 || event.kind === 'timer') return false;
     if (!this.marks.cover(event.delivery, (event.stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS)) return false;
     event.isCancelled = true;
@@ -795,7 +795,7 @@ export class Scheduler {
     return true;
   }
 
-  #isExpired(event: PendingEvent, { wallMs }: Moment): boolean {
+  #isExpired(event: PendingEvent, { wallMs }: Instant): boolean {
     if (event.isCancelled) return true;
     // It has failed for good, and only `onFailure` and its dead letter are left.
     if (event.givenUp !== null) return false;
@@ -804,7 +804,7 @@ export class Scheduler {
   }
 
   /** A queue may have changed since it became ready. */
-  #mayStart(queue: KeyQueue, now: Moment): boolean {
+  #mayStart(queue: KeyQueue, now: Instant): boolean {
     if (queue.active > 0 || queue.holds > 0) return false;
     let next = queue.cursor;
     for (; next?.status === 'queued' && this.#isExpired(next, now); next = queue.cursor) {
@@ -830,7 +830,7 @@ export class Scheduler {
   }
 
   /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
-  #start(first: PendingEvent, max: number, now: Moment, taken: PendingEvent[]): void {
+  #start(first: PendingEvent, max: number, now: Instant, taken: PendingEvent[]): void {
     const queue = queueOf(first);
     const { elapsedMs } = now;
     let count = 1;

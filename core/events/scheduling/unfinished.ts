@@ -1,6 +1,6 @@
 /** Lists the events that run, wait for a retry, or are not due yet, for people who look at a pipeline. */
 
-import type { Moment } from '../envelope/event-times.ts';
+import type { Instant } from '../envelope/event-times.ts';
 import type { KeyQueue, KeyQueues } from './key-queue.ts';
 import type { PendingEvent } from './pending-event.ts';
 
@@ -31,7 +31,7 @@ export interface UnfinishedEvent {
 export function unfinishedIn(
   { queues, due }: { readonly queues: KeyQueues; readonly due: readonly PendingEvent[] },
   { kind, limit }: UnfinishedSelection,
-  { wallMs, elapsedMs }: Moment,
+  { wallMs, elapsedMs }: Instant,
 ): readonly UnfinishedEvent[] {
   if (kind !== 'running') {
     const waiting = due.filter(({ status }) => status === kind);

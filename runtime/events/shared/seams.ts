@@ -1,6 +1,6 @@
 /** Clock, randomness and log of the pipelines. Tests replace them with a virtual clock and a seed. */
 
-import type { Moment } from '../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import type { Clock, PluginLog } from '../../../core/hooks/steps.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -44,7 +44,7 @@ export const systemClock: Clock = Object.freeze({
     }),
 });
 
-export function momentOf(clock: Clock): Moment {
+export function instantOf(clock: Clock): Instant {
   return { elapsedMs: clock.elapsedMs(), wallMs: clock.now() };
 }
 

@@ -8,7 +8,7 @@
  */
 
 import { Fifo } from '../../../kit/fifo.ts';
-import type { Moment } from '../../envelope/event-times.ts';
+import type { Instant } from '../../envelope/event-times.ts';
 import { laneEntryOf, placeAt, stampAt } from '../../state/backlog-lanes.ts';
 import { deliveryIn, type WaitingEvent } from '../../state/record-format.ts';
 import { DEFAULT_PRIORITY, type Lane, type Rank, tenantOf } from '../../tenants/lane.ts';
@@ -39,9 +39,9 @@ const NO_RANK: Rank = { priority: DEFAULT_PRIORITY, stamp: 0 };
 export interface QueueHost {
   readonly by: 'key' | 'partition';
   queues(): readonly KeyQueue[];
-  open(key: string | null, partition: number, now: Moment): KeyQueue;
+  open(key: string | null, partition: number, now: Instant): KeyQueue;
   /** Puts stored events before the queue's cursor. */
-  load(queue: KeyQueue, events: readonly WaitingEvent[], now: Moment): void;
+  load(queue: KeyQueue, events: readonly WaitingEvent[], now: Instant): void;
   unload(queue: KeyQueue, events: readonly PendingEvent[]): void;
   store(queue: KeyQueue): void;
   isStopped(partition: number): boolean;
@@ -186,7 +186,7 @@ export class FairQueues {
   // Starting
 
   /** The queue that is next. @returns `again` if it has made a step towards finding it */
-  peek(now: Moment): KeyQueue | 'again' | undefined {
+  peek(now: Instant): KeyQueue | 'again' | undefined {
     if (this.#mustLoad) this.#loadLanes();
     if (this.#wasFull && !this.#host.isFull()) this.#releaseAll();
     for (let member = this.#arrived.peek(); member !== undefined; member = this.#arrived.peek()) {
@@ -221,7 +221,7 @@ export class FairQueues {
   }
 
   /** Null if the lane has changed instead. */
-  #nextIn(lane: OpenLane<LaneWork>, now: Moment): KeyQueue | null {
+  #nextIn(lane: OpenLane<LaneWork>, now: Instant): KeyQueue | null {
     const { work, tenant } = lane;
     if (work.from !== null && work.first === null) {
       work.first = this.#backlog.firstIn(lane, work.from, this.#host.isStopped);
@@ -256,7 +256,7 @@ export class FairQueues {
 
   // From the store
 
-  #openQueueOf(entry: LaneEntry, work: LaneWork, now: Moment): void {
+  #openQueueOf(entry: LaneEntry, work: LaneWork, now: Instant): void {
     const event = this.#backlog.eventAt(entry);
     work.from = positionAfter(entry);
     work.first = null;
@@ -269,7 +269,7 @@ export class FairQueues {
     if (isAtGap(queue) && queue.active === 0) this.#fillGap(member, now);
   }
 
-  #fillGap(member: Member, now: Moment): void {
+  #fillGap(member: Member, now: Instant): void {
     const { queue } = member;
     const size = Math.max(this.#fairness.runMax, Math.min(PAGE_MAX, queue.length - queue.credits));
     const events = this.#gapOf(member, size + 1);

@@ -20,7 +20,7 @@ import {
 } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Note, NoteChange } from '../../../../core/events/state/record-format.ts';
-import { momentOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { Commit, Commits, RecordWriter } from '../commit/commit.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
@@ -115,7 +115,7 @@ export class Cancels {
   stop(matches: (event: PendingEvent) => boolean): readonly PendingEvent[] {
     const { intake, runner, seams } = this.#options;
     const running = runner.unit === 'event' ? 'discard' : 'finish';
-    const stopped = intake.scheduler.cancel(matches, running, momentOf(seams.clock));
+    const stopped = intake.scheduler.cancel(matches, running, instantOf(seams.clock));
     if (stopped.some(({ status }) => status === 'stale')) {
       runner.recall();
       runner.abort(({ isCancelled }) => isCancelled, 'the event was cancelled');

@@ -15,7 +15,7 @@
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { type Failure, FencedError, failureOf } from '../../../../core/events/results/failure.ts';
 import { type RefusalReason, refusal } from '../../../../core/events/results/reply.ts';
 import { LONG_WAIT_MS } from '../../../../core/events/scheduling/index-plan.ts';
@@ -34,7 +34,7 @@ import {
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
-import { momentOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams } from '../../shared/seams.ts';
 import {
   addressOf,
   batchOf,
@@ -117,7 +117,7 @@ export class Executor implements RunSource, CommitListener {
   readonly #announced = new WeakSet<PendingEvent>();
   /** Events that the hook has yet to see; null if it has no taps. */
   #starting: CloudEvent[] | null = null;
-  #now: Moment;
+  #now: Instant;
   /** Of the key that `peek` has found last. */
   #record: string | null = null;
   #ended: EndedTask | null = null;
@@ -128,14 +128,14 @@ export class Executor implements RunSource, CommitListener {
     this.#options = options;
     this.#scheduler = options.scheduler;
     this.#causes = new CauseLog(options.seams.log);
-    this.#now = momentOf(options.seams.clock);
+    this.#now = instantOf(options.seams.clock);
     this.activeMs = this.#now.elapsedMs;
   }
 
   // 1. Start
 
   /** Gives the runner as many events as it has room for. It calls `peek`, and `take` or `takeBatch`. */
-  start(now: Moment): void {
+  start(now: Instant): void {
     const { runner, observers } = this.#options;
     this.#now = now;
     this.#starting = observers?.starting() ? [] : null;
@@ -404,7 +404,7 @@ export class Executor implements RunSource, CommitListener {
 
   #fail(events: readonly PendingEvent[], failure: Failure, { by, isCrash }: FailOptions = {}): void {
     const { policy, seams } = this.#options;
-    const now = momentOf(seams.clock);
+    const now = instantOf(seams.clock);
     for (const event of events) {
       if (event.isDiscarded || event.isCancelled) {
         this.#scheduler.putBack(event);
@@ -441,7 +441,7 @@ export class Executor implements RunSource, CommitListener {
   }
 
   /** A long backoff moves the key's events to the index, with the attempt, so it survives a restart. */
-  #retry(event: PendingEvent, retry: Retry, { message }: Failure, now: Moment): void {
+  #retry(event: PendingEvent, retry: Retry, { message }: Failure, now: Instant): void {
     const { isCounted, atMs, outage } = retry;
     if (isCounted) this.counts.retried += 1;
     this.#scheduler.retry(event, retry, now, message);
@@ -458,7 +458,7 @@ export class Executor implements RunSource, CommitListener {
       this.counts.fenced += 1;
       return this.#scheduler.finish(only);
     }
-    const now = momentOf(this.#options.seams.clock);
+    const now = instantOf(this.#options.seams.clock);
     for (const event of events) {
       const atMs = now.elapsedMs + (event.hasCredit ? 0 : LONG_WAIT_MS);
       this.#scheduler.retry(event, { atMs, attempt: event.attempt, isAlone: events.length > 1, outage: null }, now);

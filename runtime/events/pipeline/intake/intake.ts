@@ -13,7 +13,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
@@ -24,7 +24,7 @@ import type { PartitionLoad } from '../../../../core/events/scheduling/task-retr
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { momentOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Topic } from '../topics/topic.ts';
@@ -249,7 +249,7 @@ export class Intake {
   }
 
   /** With tenants or priorities, moves what waits to the index, so that the events behind it can be read. */
-  readAhead({ elapsedMs }: Moment): void {
+  readAhead({ elapsedMs }: Instant): void {
     this.scheduler.fair?.shelve(elapsedMs, this.#room < this.settings.inFlightMax / 2 || !this.hasRoom);
   }
 
@@ -367,7 +367,7 @@ export class Intake {
   /** Takes events that this process has put into the index. A durable store has them already. */
   async takeRedriven(events: readonly WaitingEvent[]): Promise<void> {
     await this.loaded();
-    if (this.store.kind !== 'durable') this.scheduler.restore(events, momentOf(this.#options.seams.clock));
+    if (this.store.kind !== 'durable') this.scheduler.restore(events, instantOf(this.#options.seams.clock));
     this.#reader?.onChange();
   }
 
@@ -472,7 +472,7 @@ export class Intake {
     if (deliveries === null) return false;
     // Nothing may come between the last check and the offer.
     const next = () => this.#load() ?? this.gate.waitFor(deliveries);
-    let now: Moment | undefined;
+    let now: Instant | undefined;
     while (now === undefined && !this.#closing.signal.aborted) {
       for (let wait = next(); wait !== null; wait = next()) await wait;
       now = this.store.mirror.attempt(() => this.feed.takeDueBefore(deliveries));

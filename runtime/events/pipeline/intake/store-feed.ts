@@ -11,7 +11,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { oldEntriesIn, startsGeneration } from '../../../../core/events/entries/stored-entries.ts';
-import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import { PendingEvent, StatusCounts } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
@@ -36,7 +36,7 @@ import {
 } from '../../../../core/events/state/record-format.ts';
 import { batchesExpiringWith } from '../../../../core/events/streams/stream-notes.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
-import { momentOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import { SeekSweep } from './seek-sweep.ts';
 
@@ -128,17 +128,17 @@ export class StoreFeed {
   }
 
   /** Milliseconds until `step` has something to do; null if nothing waits for a time. */
-  waitMs({ wallMs }: Moment): number | null {
+  waitMs({ wallMs }: Instant): number | null {
     return this.#nextMs === Infinity ? null : Math.max(0, this.#nextMs - wallMs);
   }
 
   /** Call it before `Scheduler.wake`. */
-  step(now: Moment): void {
+  step(now: Instant): void {
     this.#nextMs = Infinity;
     this.#options.store.mirror.attempt(() => this.#takeDue(now));
   }
 
-  #takeDue(now: Moment): void {
+  #takeDue(now: Instant): void {
     const { scheduler, partitionOf } = this.#options;
     const { timer, delayed } = this.#cursors;
     if (timer.nextMs > now.wallMs && delayed.nextMs > now.wallMs) {
@@ -156,7 +156,7 @@ export class StoreFeed {
   }
 
   /** Events can be large, so each partition takes only its share of the room. */
-  #takeDelayed({ wallMs }: Moment): { readonly due: readonly WaitingEntry[]; readonly nextMs: number } {
+  #takeDelayed({ wallMs }: Instant): { readonly due: readonly WaitingEntry[]; readonly nextMs: number } {
     const { scheduler, roomBytes } = this.#options;
     const { delayed } = this.#cursors;
     if (delayed.nextMs > wallMs) return { due: [], nextMs: delayed.nextMs };
@@ -179,15 +179,15 @@ export class StoreFeed {
   }
 
   /** Takes what these deliveries must not overtake. @returns the moment at which to offer them */
-  takeDueBefore(deliveries: readonly Delivery[]): Moment {
-    const now = momentOf(this.#options.seams.clock);
+  takeDueBefore(deliveries: readonly Delivery[]): Instant {
+    const now = instantOf(this.#options.seams.clock);
     this.#takeDue(now);
     this.#takeTimersOf(deliveries, now);
     return now;
   }
 
   /** While overdue timers wait in the store for room, those of these keys are taken first, so that their events don't overtake them. */
-  #takeTimersOf(deliveries: readonly Delivery[], { wallMs }: Moment): void {
+  #takeTimersOf(deliveries: readonly Delivery[], { wallMs }: Instant): void {
     const { scheduler, partitionOf } = this.#options;
     if (this.#cursors.timer.nextMs > wallMs) return;
     for (const { key } of deliveries) {
@@ -249,7 +249,7 @@ export class StoreFeed {
       for (const startSweep of sweeps) startSweep();
       scheduler.restore(
         queued.sort((a, b) => a.stored.id - b.stored.id),
-        momentOf(seams.clock),
+        instantOf(seams.clock),
       );
       this.restart();
     };
@@ -285,7 +285,7 @@ export class StoreFeed {
     const { store, seams } = this.#options;
     this.#restore(
       store.delayedOf(key, ({ text }) => matches(deliveryIn(text))),
-      momentOf(seams.clock),
+      instantOf(seams.clock),
     );
   }
 
@@ -305,7 +305,7 @@ export class StoreFeed {
   cancelBacklog(events: ReturnType<StoreFeed['backlogOf']>): number {
     const { scheduler, seams } = this.#options;
     const covered = events.filter(({ delivery }) => scheduler.marks.cover(delivery));
-    scheduler.restore(covered, momentOf(seams.clock));
+    scheduler.restore(covered, instantOf(seams.clock));
     return covered.length;
   }
 
@@ -355,7 +355,7 @@ export class StoreFeed {
   cleanUpWaitMs(): number | null {
     const { store, seams } = this.#options;
     if (this.#hasOldEntries || (this.#maySplit && store.mirror.counts.splits > 0)) return 0;
-    const expiryMs = this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - momentOf(seams.clock).wallMs);
+    const expiryMs = this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - instantOf(seams.clock).wallMs);
     return this.#sweep.waitMs() ?? expiryMs;
   }
 
@@ -446,7 +446,7 @@ export class StoreFeed {
     seams.log.warn(`${problem}${advice}${this.splitKeys === WARNINGS_MAX ? '. status counts further such keys' : ''}`);
   }
 
-  #restore(entries: readonly WaitingEntry[], now: Moment): void {
+  #restore(entries: readonly WaitingEntry[], now: Instant): void {
     const { scheduler, partitionOf, seekOf } = this.#options;
     const events = entries.flatMap((entry) => {
       const [partition, taken] = [partitionOf(entry.partition), this.#takenIn(entry.partition)];

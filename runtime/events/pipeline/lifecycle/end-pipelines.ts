@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
-import { momentOf } from '../../shared/seams.ts';
+import { instantOf } from '../../shared/seams.ts';
 import type { PipelineStatus } from '../status/pipeline-status.ts';
 import type { Pipeline } from './pipeline.ts';
 
@@ -158,7 +158,7 @@ class LastRequests {
     const { retrying, parked, delayed, stored } = status;
     if (hasCalls(status)) return false;
     const [retry] = retrying === 0 ? [] : (this.#pipeline.stages.sink?.sink.list({ kind: 'retrying', limit: 1 }) ?? []);
-    const { wallMs } = momentOf(this.#options.clock);
+    const { wallMs } = instantOf(this.#options.clock);
     if (retry !== undefined && retry.atMs - wallMs < this.leftMs) return false;
     return this.#options.isShared || retrying + parked + delayed + stored > 0;
   }

@@ -10,7 +10,7 @@ import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.
 import { merged } from '../../../../core/kit/merged.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { momentOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
 import type { CheckedConfig, WrapHandler } from '../config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../config/pipeline-config.ts';
@@ -216,7 +216,7 @@ export class RunningPipelines {
     const { slots = 0 } = this.byName.get(pipeline)?.status() ?? {};
     const running =
       slots === 0 ? [] : (this.named(pipeline).stages.sink?.sink.list({ kind: 'running', limit: slots }) ?? []);
-    const { wallMs, elapsedMs } = momentOf(this.services.seams.clock);
+    const { wallMs, elapsedMs } = instantOf(this.services.seams.clock);
     // The list has rounded wall times, which it derives from elapsed ones.
     return { slots, events: running.filter(({ atMs }) => atMs - wallMs + elapsedMs <= sinceMs + 2) };
   }

@@ -13,7 +13,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { momentOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams } from '../../shared/seams.ts';
 import { type Commit, lettersOf } from '../commit/commit.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { Executor } from '../executor/executor.ts';
@@ -64,7 +64,7 @@ export class HandlerStage {
     };
     this.#options = options;
     const start = (): void => {
-      if (!this.#executor.isAborting) this.#executor.start(momentOf(seams.clock));
+      if (!this.#executor.isAborting) this.#executor.start(instantOf(seams.clock));
       onChange();
     };
     const shared =
@@ -121,12 +121,12 @@ export class HandlerStage {
   async run(deliveries: readonly Delivery[]): Promise<StageResult | null> {
     const { seams, signal, handler } = this.#options;
     const scheduler = this.#scheduler;
-    const started = momentOf(seams.clock);
+    const started = instantOf(seams.clock);
     this.#commits = [];
     scheduler.offer(deliveries, started);
     while (scheduler.held > 0) {
       if (signal.aborted || this.#executor.isAborting) return null;
-      const now = momentOf(seams.clock);
+      const now = instantOf(seams.clock);
       scheduler.wake(now);
       this.#executor.start(now);
       await this.#change(scheduler.waitMs(now));

@@ -13,7 +13,7 @@ import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promi
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
@@ -29,7 +29,7 @@ import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { presentEntries } from '../../../../core/events/timeline/present.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { momentOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams } from '../../shared/seams.ts';
 import { Cancels } from '../cancels/cancels.ts';
 import type { Commit } from '../commit/commit.ts';
 import { Committer, type Replies } from '../commit/committer.ts';
@@ -241,7 +241,7 @@ export class Sink implements IntakeReader {
 
   list(selection: UnfinishedSelection): readonly UnfinishedEvent[] {
     this.intake.dropReassigned();
-    const held = this.#scheduler.unfinished(selection, momentOf(this.#options.seams.clock));
+    const held = this.#scheduler.unfinished(selection, instantOf(this.#options.seams.clock));
     if (selection.kind !== 'delayed') return held;
     const { store, feed } = this.intake;
     return [...held, ...(store.mirror.attempt(() => feed.delayed(selection.limit)) ?? [])]
@@ -268,7 +268,7 @@ export class Sink implements IntakeReader {
     if (handler.limits.perTenant === undefined || runner.order !== 'key') return null;
     return (
       intake.store.mirror.attempt(() =>
-        waitingTenants({ intake, tasks, runner, isPaused }, momentOf(seams.clock), only),
+        waitingTenants({ intake, tasks, runner, isPaused }, instantOf(seams.clock), only),
       ) ?? []
     );
   }
@@ -501,7 +501,7 @@ export class Sink implements IntakeReader {
       !this.#isQuiet ||
       (this.tasks?.isStopped === false && taskCountsOf(intake).open > 0) ||
       intake.loadingSinceMs !== null ||
-      intake.feed.waitMs(momentOf(seams.clock)) === 0 ||
+      intake.feed.waitMs(instantOf(seams.clock)) === 0 ||
       (hasState && this.#scheduler.counts.overdue > 0 && (this.#scheduler.timers.hasReleased || intake.hasRoom));
     while (!signal.aborted) {
       // One turn of the event loop lets a pull resolve if a propagator in memory has events.
@@ -562,7 +562,7 @@ export class Sink implements IntakeReader {
     if (!this.isRunning) return;
     const { runner, seams } = this.#options;
     const { intake } = this;
-    const now = momentOf(seams.clock);
+    const now = instantOf(seams.clock);
     // Also while it is paused, so that timers keep their place among the events.
     intake.feed.step(now);
     this.tasks?.takeDue(now);
@@ -618,7 +618,7 @@ export class Sink implements IntakeReader {
     return running < slots;
   }
 
-  #waitMs(now: Moment, indexMs: number | null, isBlocked: boolean): number | null {
+  #waitMs(now: Instant, indexMs: number | null, isBlocked: boolean): number | null {
     const waitMs = Math.min(
       this.#scheduler.waitMs(now) ?? Infinity,
       this.intake.feed.waitMs(now) ?? Infinity,
@@ -631,7 +631,7 @@ export class Sink implements IntakeReader {
   }
 
   /** One timer, for whatever comes next. One that fires too early does no harm. */
-  #setAlarm(waitMs: number | null, { elapsedMs }: Moment): void {
+  #setAlarm(waitMs: number | null, { elapsedMs }: Instant): void {
     if (waitMs !== null && this.#alarm !== null && this.#alarm.atMs <= elapsedMs + waitMs + 0.5) return;
     this.#alarm?.abort.abort(null);
     this.#alarm = null;

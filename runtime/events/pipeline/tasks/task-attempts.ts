@@ -8,7 +8,7 @@
  * A task is busy from its beginning until its call has ended and all its writes are over, and only then can it begin again.
  */
 
-import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
 import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import {
@@ -96,7 +96,7 @@ export class TaskAttempts {
   }
 
   /** Starts as many tasks as may run. */
-  start(now: Moment): void {
+  start(now: Instant): void {
     const { queue, records, outcomes } = this.#options;
     const [oldest] = this.#byRef.values();
     this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
@@ -110,7 +110,7 @@ export class TaskAttempts {
     for (const attempt of this.#unsent) this.#run(attempt);
   }
 
-  #begin(stored: StoredTask, { wallMs, elapsedMs }: Moment): void {
+  #begin(stored: StoredTask, { wallMs, elapsedMs }: Instant): void {
     const { intake, queue, records, retry, step } = this.#options;
     const load = intake.loadOf(stored.home);
     const isLeft = isLeftover(stored, load);

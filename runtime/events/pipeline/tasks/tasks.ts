@@ -8,7 +8,7 @@
  * Starts and aborts follow from committed records alone, so they are the same after a restart, and nothing here outlives a reload.
  */
 
-import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
@@ -147,13 +147,13 @@ export class Tasks {
   }
 
   /** Takes what has come due in the store. Call it before `Scheduler.wake`. */
-  takeDue(now: Moment): void {
+  takeDue(now: Instant): void {
     this.#nextMs = Infinity;
     this.#options.intake.store.mirror.attempt(() => this.#takeDue(now));
   }
 
   /** Call it after the executor has started its events. */
-  step(now: Moment, mayStart: boolean): void {
+  step(now: Instant, mayStart: boolean): void {
     const { guard, store } = this.#options.intake;
     const { elapsedMs } = now;
     this.queue.nextMs = Infinity;
@@ -164,7 +164,7 @@ export class Tasks {
   }
 
   /** Milliseconds until it has something to do. */
-  waitMs({ elapsedMs }: Moment): number {
+  waitMs({ elapsedMs }: Instant): number {
     return Math.max(0, Math.min(this.#nextMs, this.queue.nextMs, this.outcomes.nextMs) - elapsedMs);
   }
 
@@ -228,7 +228,7 @@ export class Tasks {
     this.#options.onChange();
   }
 
-  #takeDue({ wallMs, elapsedMs }: Moment): void {
+  #takeDue({ wallMs, elapsedMs }: Instant): void {
     const { intake } = this.#options;
     const { wake, outcome } = this.#cursors;
     if (this.#loads !== intake.loads) this.#reset(elapsedMs);

@@ -1,6 +1,6 @@
 /** Gathers what `status` and a key's timeline say about tenants, from the events and the tasks of one sink. It reads the store. */
 
-import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { REASONS, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import type { Intake } from '../intake/intake.ts';
@@ -16,7 +16,7 @@ interface SinkView {
 }
 
 /** The tenants with the most waiting work. @param only  lists just this one, if it has any */
-export function waitingTenants(sink: SinkView, now: Moment, only?: string): TenantStatus[] {
+export function waitingTenants(sink: SinkView, now: Instant, only?: string): TenantStatus[] {
   const { scheduler, feed } = sink.intake;
   const [events, tasks] = [scheduler.fair, sink.tasks?.queue.fair];
   if (events === null) return [];
@@ -35,7 +35,7 @@ export function waitingTenants(sink: SinkView, now: Moment, only?: string): Tena
     });
 }
 
-function limitOfEvents({ intake, runner }: SinkView, tenant: string, now: Moment): TenantStatus['heldBy'] {
+function limitOfEvents({ intake, runner }: SinkView, tenant: string, now: Instant): TenantStatus['heldBy'] {
   const { fair, shared } = intake.scheduler;
   const { running, slots } = runner.load;
   if (!fair?.hasReady(tenant)) return 'keys';
@@ -43,7 +43,7 @@ function limitOfEvents({ intake, runner }: SinkView, tenant: string, now: Moment
   return fair.limitOf(tenant, now.elapsedMs) ?? (running >= slots ? 'concurrency' : limit);
 }
 
-function limitOfTasks({ tasks }: SinkView, tenant: string, now: Moment): TenantStatus['heldBy'] {
+function limitOfTasks({ tasks }: SinkView, tenant: string, now: Instant): TenantStatus['heldBy'] {
   const { fair, heldBy } = tasks?.queue ?? {};
   if (heldBy === 'key' || heldBy === 'tenant') return fair?.limitOf(tenant, now.elapsedMs) ?? 'keys';
   return fair?.limitOf(tenant, now.elapsedMs) ?? (heldBy === 'slots' ? 'concurrency' : (heldBy ?? 'limits'));

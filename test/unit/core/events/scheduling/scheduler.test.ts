@@ -1,7 +1,7 @@
 /** The scheduler's rules, one by one. test/simulation/scheduler.test.ts combines them at random. */
 
 import type { DeadLetter, Delivery } from '../../../../../core/events/contracts.ts';
-import type { Moment } from '../../../../../core/events/envelope/event-times.ts';
+import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import { type HandlingLimits, NO_LIMITS } from '../../../../../core/events/scheduling/handling-limits.ts';
 import { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
@@ -11,7 +11,7 @@ import { assert, suite } from '../../../../support/suite.ts';
 const t = suite('core/events/scheduling/scheduler');
 
 /** The same time on both clocks. */
-const at = (ms: number): Moment => ({ elapsedMs: ms, wallMs: ms });
+const at = (ms: number): Instant => ({ elapsedMs: ms, wallMs: ms });
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 const letter: DeadLetter = {
