@@ -120,6 +120,8 @@ export class Sink implements IntakeReader {
   #tick: 'waiting' | 'due' | 'running' = 'waiting';
   /** Operators start nothing meanwhile. */
   #isErasingEntries = false;
+  /** The calls of `untilHandlersFinish` that wait. */
+  #quietWaits = 0;
   /** Resolvers of promises that wait for the next change. */
   #waiting: (() => void)[] = [];
 
@@ -517,7 +519,9 @@ export class Sink implements IntakeReader {
 
   /** Resolves once no event is running or being committed, or on closing. Waiting events stay. */
   async untilHandlersFinish(): Promise<void> {
+    this.#quietWaits += 1;
     await this.#until(() => this.#isQuiet);
+    this.#quietWaits -= 1;
   }
 
   /** Resolves once no task is running, or on closing. */
@@ -527,7 +531,7 @@ export class Sink implements IntakeReader {
 
   /** Stops for good, and leaves the intake to another sink. The caller pauses this one first, and closes it afterwards. */
   async handOver(): Promise<void> {
-    while (!this.#isQuiet && !this.#closing.signal.aborted) await this.#change();
+    while (!this.#isQuiet && !this.#closing.signal.aborted) await this.untilHandlersFinish();
     if (this.#isAttached) this.intake.detach();
     this.#isAttached = false;
     this.#closing.abort(new Error('another sink takes over'));
@@ -566,7 +570,8 @@ export class Sink implements IntakeReader {
     // Also while it is paused, so that timers keep their place among the events.
     intake.feed.step(now);
     this.tasks?.takeDue(now);
-    this.requests?.step();
+    // Each reply needs a commit, so a stream of them would hold up a reload or a stop. They stay stored meanwhile.
+    if (!this.isPaused || this.#quietWaits === 0) this.requests?.step();
     this.#scheduler.wake(now);
     intake.markTimers();
     const mayStart = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;
