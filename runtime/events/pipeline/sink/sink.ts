@@ -569,9 +569,10 @@ export class Sink implements IntakeReader {
     const now = instantOf(seams.clock);
     // Also while it is paused, so that timers keep their place among the events.
     intake.feed.step(now);
-    this.tasks?.takeDue(now);
-    // Each reply needs a commit, so a stream of them would hold up a reload or a stop. They stay stored meanwhile.
-    if (!this.isPaused || this.#quietWaits === 0) this.requests?.step();
+    // Each reply or replaced task needs a commit, so many of them would hold up a reload or a stop. They stay stored meanwhile.
+    const mayEnd = !this.isPaused || this.#quietWaits === 0;
+    this.tasks?.takeDue(now, mayEnd);
+    if (mayEnd) this.requests?.step();
     this.#scheduler.wake(now);
     intake.markTimers();
     const mayStart = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;

@@ -146,10 +146,10 @@ export class Tasks {
     return this.attempts.size + this.outcomes.held === 0;
   }
 
-  /** Takes what has come due in the store. Call it before `Scheduler.wake`. */
-  takeDue(now: Instant): void {
+  /** Takes what has come due in the store. Call it before `Scheduler.wake`. @param mayEnd  whether waiting tasks may end */
+  takeDue(now: Instant, mayEnd: boolean): void {
     this.#nextMs = Infinity;
-    this.#options.intake.store.mirror.attempt(() => this.#takeDue(now));
+    this.#options.intake.store.mirror.attempt(() => this.#takeDue(now, mayEnd));
   }
 
   /** Call it after the executor has started its events. */
@@ -228,7 +228,7 @@ export class Tasks {
     this.#options.onChange();
   }
 
-  #takeDue({ wallMs, elapsedMs }: Instant): void {
+  #takeDue({ wallMs, elapsedMs }: Instant, mayEnd: boolean): void {
     const { intake } = this.#options;
     const { wake, outcome } = this.#cursors;
     if (this.#loads !== intake.loads) this.#reset(elapsedMs);
@@ -252,7 +252,7 @@ export class Tasks {
       ),
       wake.take(
         wallMs,
-        () => (this.outcomes.isFull || this.overdueRequests.size >= TAKE_MAX ? 0 : TAKE_MAX),
+        () => (!mayEnd || this.outcomes.isFull || this.overdueRequests.size >= TAKE_MAX ? 0 : TAKE_MAX),
         visit((task) => this.#wake(task)),
       ),
     );

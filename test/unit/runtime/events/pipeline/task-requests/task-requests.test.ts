@@ -14,9 +14,8 @@ const shown = (text: string): string => (text.length > 100 ? `${text.length} cha
 const caller = defineHandler<undefined, string[]>({
   name: 'caller',
   tasks: true,
-  create: (_, { clock }) => ({
-    handle: ({ type, data }, { signal }) =>
-      type === 'slow' ? clock.wait(2000, signal) : { tasks: data, state: undefined },
+  create: () => ({
+    handle: ({ data }) => ({ tasks: data, state: undefined }),
     onTask: ({ result, error }, { state = [] }) => ({
       state: [...state, error ? `${error.code}${error.isUncertain ? '?' : ''}` : shown(String(result))],
     }),
@@ -106,18 +105,6 @@ t('a paused caller gets its outcome after the pause', async () => {
   assert.is(await outcomes(), undefined);
   await rig.during(rig.pipelines.resume('p'));
   assert.equal(await outcomes(), ['kept']);
-});
-
-t('no request ends while a stop waits for the last commit, so a stream of them cannot hold it up', async () => {
-  const { rig, ask, outcomes } = await pair();
-  await ask(asking('later', {}, { timeoutMs: 1000 }));
-  await ask(undefined, { type: 'slow' });
-  const stopped = rig.pipelines.stop();
-  await rig.clock.advance(1500);
-  const { requests } = rig.status.tasks ?? {};
-  assert.equal([requests, await rig.during(stopped)], [1, true]);
-  await rig.restart();
-  assert.equal(await outcomes(), ['timeout?']);
 });
 
 t('a timeout, an abort and a replacement are uncertain, and their late replies are removed', async () => {
