@@ -44,8 +44,7 @@ interface Page {
 
 /** Of the store alone: a release that does not know it rebuilds the store from the topic. */
 const LAYOUT = 8;
-/** 7 has another index of the backlog, and 6 has none. */
-const READABLE_LAYOUTS = [6, LAYOUT];
+const READABLE_LAYOUTS = [6, 7, LAYOUT];
 /** A change rewrites its leaf, so scattered changes cost almost twice as much with 32. With 8, the tree gets too deep. */
 const LEAF_ENTRIES = 16;
 const BRANCH_ENTRIES = 64;

@@ -54,6 +54,8 @@ const READ_ERRORS_MS = 60_000;
 /** What is saved with the store. */
 interface Saved extends StorePosition {
   readonly counts: RecordCounts;
+  /** Absent before data format 8, which indexes a backlog differently. */
+  readonly hasPacks?: true;
 }
 
 export interface MirrorOptions {
@@ -334,7 +336,10 @@ export class StateMirror {
       this.#closing.signal.throwIfAborted();
       this.isOnDisk = opened !== null;
       this.#store = opened ?? this.#store;
-      this.#continueAt(this.#store.mark === null ? null : JSON.parse(this.#store.mark));
+      const saved: Saved | null = JSON.parse(this.#store.mark ?? 'null');
+      this.#continueAt(saved);
+      if (!saved?.hasPacks && Object.values(this.counts.partitions).some(({ backlog }) => backlog?.events))
+        throw new OutdatedStore('it has a backlog of data format 7');
     }
     if (this.#repair !== 'clear') return;
     this.#continueAt(null);
@@ -449,7 +454,7 @@ export class StateMirror {
 
   async #write(): Promise<void> {
     this.#records.flush();
-    await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts } satisfies Saved));
+    await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts, hasPacks: true } satisfies Saved));
   }
 
   /** Waiting is better than working with a part of the state. */
