@@ -257,7 +257,7 @@ export class TaskAttempts {
     if (end === undefined) return this.#update(task, progress);
     if (end.type === 'failed') {
       this.counts.failed += 1;
-      // Whoever has cancelled a request knows of it.
+      // A cancel is deliberate, so it needs no warning.
       if (task.request === undefined || end.error.code !== 'cancelled')
         this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...end.error });
     }

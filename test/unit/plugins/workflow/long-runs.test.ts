@@ -268,7 +268,7 @@ t("a child's failure cancels its sibling, and retryRun continues both", async ()
   assert.equal(await result(), ['bad', 'slow']);
 });
 
-t("a call gets a child's result of 2 MB, and a program is told to read it with stateOf", async () => {
+t("a call gets a child's result of 2 MB, and a program's request gets an error that names stateOf", async () => {
   await open(async ({ key, step, call }) =>
     key === 'k'
       ? await call('child', 'in', { type: 'start', partitionkey: 'child' })
