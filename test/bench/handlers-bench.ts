@@ -3,14 +3,16 @@
  * one by one, each with its own key, as a web server does. Latency is from the publish to the handler's end, without its own wait.
  */
 
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { start } from '../../runtime/app/index.ts';
-import { testPlugin } from '../support/pipelines.ts';
+import { pathToFileURL } from 'node:url';
 import { endedJobs, type Job, latenciesSince, nowMs } from '../support/plugins/timed-handler.ts';
 import { conditions, showConditions } from './conditions.ts';
+import { end, own } from './keys/sides.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';
 import { openBullMq } from './rivals/bullmq.ts';
@@ -22,6 +24,10 @@ const PUBLISHERS = 100;
 const BACKLOG_MAX = 4000;
 const DELAYED_AT_ONCE = 2000;
 const DAY_MS = 86_400_000;
+const CHECKOUT = resolve(import.meta.dirname, '../../..');
+const TURN = { warmup: 0.1, seconds: 0.4 };
+
+export type Turn = typeof TURN;
 
 export interface JobSide {
   publish(job: Job, key: string): Promise<unknown>;
@@ -50,7 +56,7 @@ interface Sample {
 
 const INSTANT = { concurrency: 100, waitMs: () => 0 };
 const MIXED = { concurrency: 500, waitMs: (number: number) => (number % 100 === 99 ? 2000 : 50) };
-const ROWS: readonly Row[] = [
+export const ROWS: readonly Row[] = [
   { name: 'instant', ...INSTANT },
   { name: 'waits 50 ms, 500 slots (they allow 10,000)', concurrency: 500, waitMs: () => 50 },
   { name: 'the same, 1 in 100 waits 2 s (they allow 7,200)', ...MIXED },
@@ -68,12 +74,13 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   const missing = redisMissing();
   if (missing !== null) process.stderr.write(`${missing}\n`);
   const rows = ROWS.filter(({ name }) => options.only.split('|').some((part) => `${name}$`.includes(part)));
+  if (options.baseline !== undefined) return await compareWith(resolve(options.baseline), rows, options);
   const all = rows.map((row) => ({ row, ours: [] as Sample[], theirs: [] as Sample[] }));
   for (let run = 0; run < options.repeats; run += 1) {
     for (const { row, ours, theirs } of all) {
-      ours.push(await measure(await openOurs(row, options.directory), row, options));
+      ours.push(await measureOnce(await openOurs(row, options.directory), row, options));
       if (missing === null && row.isOursOnly !== true)
-        theirs.push(await measure(await openBullMq(row.concurrency, options.directory), row, options));
+        theirs.push(await measureOnce(await openBullMq(row.concurrency, options.directory), row, options));
       process.stderr.write(`${row.name}: ${JSON.stringify([ours.at(-1), theirs.at(-1)], rounded)}\n`);
     }
   }
@@ -96,9 +103,43 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   if (options.record) recordSection('handlers', text);
 }
 
-async function openOurs({ concurrency, keys }: Row, parent: string): Promise<JobSide> {
+/** A shared machine's speed drifts by more than two releases differ, so they take short turns. */
+async function compareWith(baseline: string, rows: readonly Row[], options: BenchOptions): Promise<void> {
+  const table = [['work', 'ours, per second', 'baseline', 'ours ÷ baseline']];
+  for (const { name } of rows.filter(
+    (row) => row.perSecond === undefined && row.delayed === undefined && row.waitMs(99) < 1000,
+  )) {
+    const runs: number[][] = [];
+    while (runs.length < options.repeats) {
+      const [ours = 0, theirs = 0] = await ratesInTurns([CHECKOUT, baseline], name, options);
+      runs.push([ours, theirs, ours / theirs]);
+    }
+    table.push([name, ...[0, 1, 2].map((at) => showSpread(spreadOf(runs.map((run) => run[at] ?? 0))))]);
+  }
+  process.stdout.write(`${markdownTable(table)}\n`);
+}
+
+async function ratesInTurns(checkouts: readonly string[], row: string, { directory, warmup, seconds }: BenchOptions) {
+  const script = new URL('./handlers-side.js', import.meta.url);
+  const sides = checkouts.map((checkout) => ({ child: own(fork(script, [checkout, row, directory])), sum: 0 }));
+  const rateOf = async (child: ChildProcess, turn: Turn): Promise<number> => {
+    child.send(turn);
+    return (await once(child, 'message'))[0];
+  };
+  await Promise.all(sides.map(({ child }) => once(child, 'message')));
+  for (const { child } of sides) await rateOf(child, { ...TURN, warmup });
+  const turns = Math.ceil(seconds / TURN.seconds);
+  for (let turn = 0; turn < turns; turn += 1) for (const side of sides) side.sum += await rateOf(side.child, TURN);
+  for (const { child } of sides) await end(child);
+  return sides.map(({ sum }) => sum / turns);
+}
+
+export async function openOurs({ concurrency, keys }: Row, parent: string, checkout = CHECKOUT): Promise<JobSide> {
+  const entry = pathToFileURL(join(checkout, 'dist/runtime/app/index.js')).href;
+  const { start }: typeof import('../../runtime/app/index.ts') = await import(entry);
+  const plugin = keys === undefined ? 'timed-handler.js' : 'timed-counter.js';
   const dataDir = await mkdtemp(join(parent, 'tk-bench-handlers-'));
-  const handler = { use: testPlugin(keys === undefined ? 'timed-handler' : 'timed-counter'), concurrency };
+  const handler = { use: join(checkout, 'dist/test/support/plugins', plugin), concurrency };
   const pipelines = [{ name: 'bench', topic: 'bench', propagator: { use: 'log' }, handler }];
   const runtime = await start({ config: { ensemble: { clientPort: 0, dataDir }, pipelines }, log: () => undefined });
   let delayed = 0;
@@ -118,12 +159,16 @@ async function openOurs({ concurrency, keys }: Row, parent: string): Promise<Job
   };
 }
 
-async function measure(side: JobSide, row: Row, { warmup, seconds }: BenchOptions): Promise<Sample> {
+async function measureOnce(side: JobSide, row: Row, turn: Turn): Promise<Sample> {
   const later = Array.from({ length: DELAYED_AT_ONCE }, () => ({ sentMs: 0, waitMs: 0 }));
   for (let count = 0; count < (row.delayed ?? 0); count += later.length) await side.delay(later);
+  return await measure(side, row, turn).finally(() => side.close());
+}
+
+export async function measure(side: JobSide, row: Row, { warmup, seconds }: Turn): Promise<Sample> {
   const load = { sent: 0, endedBefore: endedJobs(), isOver: false };
   const publish = (): Promise<unknown> => {
-    const number = load.sent++;
+    const number = load.endedBefore + load.sent++;
     return side.publish({ sentMs: nowMs(), waitMs: row.waitMs(number) }, `k${number % (row.keys ?? Infinity)}`);
   };
   const flood = async (): Promise<void> => {
@@ -145,7 +190,7 @@ async function measure(side: JobSide, row: Row, { warmup, seconds }: BenchOption
   const latencies = latenciesSince(ended).toSorted((a, b) => a - b);
   load.isOver = true;
   await Promise.all(publishers);
-  await side.close();
+  while (endedJobs() - load.endedBefore < load.sent) await delay(5);
   const at = (share: number): number => latencies[Math.floor(share * latencies.length)] ?? Number.NaN;
   return { perSecond, p50Ms: at(0.5), p99Ms: at(0.99) };
 }

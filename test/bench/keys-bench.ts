@@ -27,12 +27,14 @@ export async function keysBench(options: BenchOptions): Promise<void> {
     const parts = options.only.split('|');
     const rows = Object.entries(scenario.rows).filter(([, title]) => parts.some((part) => title.includes(part)));
     if (rows.length === 0) continue;
+    const measure = async ({ side, samples }: (typeof results)[number]): Promise<void> => {
+      const measured = await scenario.run(side, options, new Set(rows.map(([figure]) => figure)));
+      samples.push(...measured);
+      process.stderr.write(`${side.name}: ${JSON.stringify(measured, rounded)}\n`);
+    };
     for (let run = 0; run < (scenario.runsOnce ? 1 : options.repeats); run += 1) {
-      for (const { side, samples } of results) {
-        const measured = await scenario.run(side, options, new Set(rows.map(([figure]) => figure)));
-        samples.push(...measured);
-        process.stderr.write(`${side.name}: ${JSON.stringify(measured, rounded)}\n`);
-      }
+      if (scenario.takesTurns) await Promise.all(results.map(measure));
+      else for (const result of results) await measure(result);
     }
     for (const [figure, title] of rows) table.push([title, ...cellsOf(figure, results)]);
   }

@@ -23,7 +23,7 @@ export interface BenchOptions {
   readonly znodes: number;
   /** Stored before the restarts of `keys`. */
   readonly keys: number;
-  /** Another built checkout, which `keys` runs as a side. */
+  /** Another built checkout, which runs as a side. */
   readonly baseline: string | undefined;
 }
 
@@ -70,7 +70,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2)
   --only TEXT          only rows whose name contains TEXT (handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       start, keys: another built checkout, as one more side
+  --baseline DIR       start, keys: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well

@@ -62,7 +62,7 @@ async function untilRead(count: number): Promise<void> {
     if (read >= count) return;
     // A status takes time too, so it asks often only near the end.
     const leftMs = ((performance.now() - sinceMs) * (count - read)) / Math.max(1, read);
-    await pause(tenants > 100 ? 500 : Math.min(100, 2 + leftMs / 3));
+    await pause(tenants > 100 ? 500 : Math.min(250, 2 + leftMs / 3));
   }
 }
 

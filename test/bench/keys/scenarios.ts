@@ -3,9 +3,10 @@
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { BenchOptions } from '../options.ts';
 import { cpuSeconds, memoryMib, SETTLE_MS, writtenBytes } from '../process-cost.ts';
-import { runCallers } from './callers.ts';
+import { type LoadSample, runCallers } from './callers.ts';
 import type { KeysServer, KeysSide } from './sides.ts';
 import type { Command, Progress } from './work.ts';
 
@@ -16,6 +17,8 @@ export interface Scenario {
   readonly rows: Readonly<Record<string, string>>;
   /** It takes too long to repeat, or repeats its own last step. */
   readonly runsOnce?: boolean;
+  /** All sides run at once, and each works only in its turn. */
+  readonly takesTurns?: boolean;
   run(side: KeysSide, options: BenchOptions, wanted: ReadonlySet<string>): Promise<readonly Figures[]>;
 }
 
@@ -23,6 +26,11 @@ const FORWARDED_AT_ONCE = 500;
 const BACKLOG_MAX = 4000;
 const LENGTHS = [10, 100, 1000];
 const FIRST: Command = { key: 'first', add: 1 };
+const MANY_RUNS = { prefix: '', callers: 64, keys: Number.POSITIVE_INFINITY, warmup: 0 };
+/** For each second of `--warmup`. V8 needs about 4,000. */
+const WARM_UP_RUNS = 2000;
+
+const turns = new SerialQueue();
 
 export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
   const count = (number: number): string => number.toLocaleString('en-US');
@@ -62,11 +70,17 @@ export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
       rows: {
         three: 'workflow of three steps, 64 callers, per second',
         threeCpu: 'workflow of three steps, 64 callers, CPU ms per run',
+      },
+      takesTurns: true,
+      run: (side, options) => withWorkflows(side, options, (start) => shortWorkflows(start, options)),
+    },
+    {
+      rows: {
         large: 'one workflow of 200 steps with results of 1 KB, ms',
         largeBytes: 'one workflow of 200 steps with results of 1 KB, MB written',
         ...Object.fromEntries(LENGTHS.map((steps) => [`steps${steps}`, `one workflow of ${count(steps)} steps, ms`])),
       },
-      run: (side, options, wanted) => withWorkflows(side, options, (start) => workflows(start, options, wanted)),
+      run: (side, options, wanted) => withWorkflows(side, options, (start) => longWorkflows(start, options, wanted)),
     },
     {
       rows: {
@@ -187,7 +201,26 @@ async function withWorkflows(
   }
 }
 
-async function workflows(
+/** The sides are close, and a shared machine's speed can halve within seconds. So they alternate every second. */
+async function shortWorkflows(start: () => Promise<KeysServer>, { warmup, seconds }: BenchOptions): Promise<Figures[]> {
+  const server = await turns.run(start);
+  let runs = 0;
+  const run = async (): Promise<number> => {
+    runs += 1;
+    return Number(await server.call({ key: '', add: 1, steps: 3 })) / 3;
+  };
+  const turn = () => runCallers({ ...MANY_RUNS, seconds: 1 }, server.pids, run);
+  await turns.run(async () => {
+    while (runs < WARM_UP_RUNS * warmup) await turn();
+  });
+  const samples: LoadSample[] = [];
+  while (samples.length < 3 * seconds) samples.push(await turns.run(turn));
+  await turns.run(() => server.stop());
+  const mean = (figure: keyof LoadSample) => samples.reduce((sum, one) => sum + one[figure], 0) / samples.length;
+  return [{ three: mean('perSecond'), threeCpu: mean('cpuMs') }];
+}
+
+async function longWorkflows(
   start: () => Promise<KeysServer>,
   { warmup, seconds }: BenchOptions,
   wanted: ReadonlySet<string>,
@@ -195,9 +228,8 @@ async function workflows(
   const server = await start();
   const run = async (steps: number, more?: Partial<Command>): Promise<number> =>
     Number(await server.call({ key: '', add: 1, steps, ...more })) / steps;
-  const load = { prefix: '', callers: 64, keys: Number.POSITIVE_INFINITY, warmup, seconds };
-  const { perSecond, cpuMs } = await runCallers(load, server.pids, () => run(3));
-  const figures: Record<string, number> = { three: perSecond, threeCpu: cpuMs };
+  await runCallers({ ...MANY_RUNS, seconds: warmup + seconds }, server.pids, () => run(3));
+  const figures: Record<string, number> = {};
   const time = async (steps: number, more?: Partial<Command>): Promise<number> => {
     const beganMs = performance.now();
     if ((await run(steps, more)) !== 1) throw new Error(`a workflow of ${steps} steps has the wrong result`);
