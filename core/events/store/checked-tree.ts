@@ -8,6 +8,7 @@
  * read among a million keys, and 140 µs for a saved update.
  */
 
+import { checksum } from './checksum.ts';
 import { type KeyRange, lowerBound, partOf, StoreDamageError, scanKeys, scanParts } from './ordered-store.ts';
 import { StoreCache, type TreeCache } from './store-cache.ts';
 
@@ -60,19 +61,6 @@ const ESCAPE = '\u0001';
 const entryBytes = (key: string, value: string): number => ENTRY_BYTES + key.length + value.length;
 const pageBytes = (page: Page, text: string): number => PAGE_BYTES + text.length + (ENTRY_BYTES / 2) * page.keys.length;
 
-/** The rounds of MurmurHash3, over pairs of UTF-16 units. A CRC would need the string as bytes first. */
-function checksum(text: string): number {
-  const { length } = text;
-  let sum = length;
-  for (let at = 0; at < length; at += 2) {
-    const pair = text.charCodeAt(at) | (at + 1 < length ? text.charCodeAt(at + 1) << 16 : 0);
-    const spread = Math.imul(pair, 0xcc9e2d51);
-    sum ^= Math.imul((spread << 15) | (spread >>> 17), 0x1b873593);
-    sum = (Math.imul((sum << 13) | (sum >>> 19), 5) + 0xe6546b64) | 0;
-  }
-  return sum;
-}
-
 export function parseHead(text: string): Head {
   const body = text.slice(text.indexOf(' ') + 1);
   if (text !== `${checksum(body)} ${body}`) throw new StoreDamageError('the head record fails its checksum');
@@ -94,10 +82,16 @@ function isOverfull({ isLeaf, keys }: Page): boolean {
   return keys.length >= 4 && chars > PAGE_KEY_CHARS;
 }
 
-function insertEntry(page: Page, index: number, key: string, ref: number | string): void {
-  page.keys.splice(index, 0, key);
-  page.refs.splice(index, 0, ref);
-  page.sums.splice(index, 0, null);
+/** `splice` takes several times as long, because it allocates its result. */
+function insertEntry({ keys, refs, sums }: Page, index: number, key: string, ref: number | string): void {
+  for (let at = keys.length; at > index; at -= 1) {
+    keys[at] = keys[at - 1] as string;
+    refs[at] = refs[at - 1] as number | string;
+    sums[at] = sums[at - 1] as number | null;
+  }
+  keys[index] = key;
+  refs[index] = ref;
+  sums[index] = null;
 }
 
 function removeEntry(page: Page, index: number): void {
@@ -111,6 +105,7 @@ interface Step {
   readonly id: number;
   readonly page: Page;
   readonly index: number;
+  readonly parent: Step | null;
 }
 
 export class CheckedTree {
@@ -174,7 +169,7 @@ export class CheckedTree {
 
   add(key: string, value: string): boolean {
     const path = this.#pathTo(key);
-    const [{ page: leaf, index }] = path;
+    const { page: leaf, index } = path;
     if (leaf.keys[index] === key) return false;
     this.#markChanged(path);
     insertEntry(leaf, index, key, '');
@@ -255,27 +250,29 @@ export class CheckedTree {
   }
 
   /** From the leaf up to the root. It changes nothing, so damage on the way leaves the tree as it was. */
-  #pathTo(key: string): [Step, ...Step[]] {
-    const branches: Step[] = [];
+  #pathTo(key: string): Step {
+    let parent: Step | null = null;
     let id = this.#rootId;
     let page = this.#page(id, this.#rootSum);
     while (!page.isLeaf) {
       const index = partOf(page.keys, key);
-      branches.push({ id, page, index });
+      parent = { id, page, index, parent };
       id = page.refs[index] as number;
       page = this.#child(page, index);
     }
-    return [{ id, page, index: lowerBound(page.keys, key) }, ...branches.reverse()];
+    return { id, page, index: lowerBound(page.keys, key), parent };
   }
 
-  #markChanged(path: readonly Step[]): void {
-    this.#rootSum = null;
-    for (const { id, page, index } of path) {
-      if (!page.isLeaf) page.sums[index] = null;
-      if (this.#changedPages.has(id)) continue;
-      this.#changedPages.set(id, page);
-      this.#pages.delete(id);
-      this.changedBytes += page.bytes;
+  /** The pages above a changed one are changed too. */
+  #markChanged({ id, page, parent }: Step): void {
+    if ((parent === null ? this.#rootSum : parent.page.sums[parent.index]) === null) return;
+    this.#changedPages.set(id, page);
+    this.#pages.delete(id);
+    this.changedBytes += page.bytes;
+    if (parent === null) this.#rootSum = null;
+    else {
+      parent.page.sums[parent.index] = null;
+      this.#markChanged(parent);
     }
   }
 
@@ -298,7 +295,7 @@ export class CheckedTree {
   /** Gives the key an entry that the next save fills. */
   #open(key: string): void {
     const path = this.#pathTo(key);
-    const [{ page: leaf, index }] = path;
+    const { page: leaf, index } = path;
     this.#markChanged(path);
     if (leaf.keys[index] === key) {
       leaf.sums[index] = null;
@@ -308,20 +305,19 @@ export class CheckedTree {
     this.#split(path, key);
   }
 
-  #split(path: readonly [Step, ...Step[]], added: string): void {
-    const [{ page: leaf, index }] = path;
+  #split(path: Step, added: string): void {
+    const { page: leaf, index } = path;
     // Most indexes grow at the end of a range. Halving would leave all their leaves half empty.
     const isAppended = index === leaf.insertedAt + 1 && 2 * index > leaf.keys.length;
     leaf.insertedAt = index;
     // Measuring the other keys would load each of them from memory.
     if (leaf.keys.length <= LEAF_ENTRIES && added.length <= PAGE_KEY_CHARS / LEAF_ENTRIES) return;
-    for (const [level, { id, page }] of path.entries()) {
-      if (!isOverfull(page)) return;
-      const cut = level === 0 && isAppended ? Math.min(index + 1, page.keys.length - 1) : page.keys.length >> 1;
+    for (let step: Step | null = path; step !== null && isOverfull(step.page); step = step.parent) {
+      const { id, page, parent } = step;
+      const cut = page.isLeaf && isAppended ? Math.min(index + 1, page.keys.length - 1) : page.keys.length >> 1;
       const lowest = page.keys[cut] as string;
       const upper = this.#addPage(page.isLeaf, page.keys.splice(cut), page.refs.splice(cut), page.sums.splice(cut));
-      const parent = path[level + 1];
-      if (parent === undefined) this.#rootId = this.#addPage(false, ['', lowest], [id, upper], [null, null]);
+      if (parent === null) this.#rootId = this.#addPage(false, ['', lowest], [id, upper], [null, null]);
       else insertEntry(parent.page, parent.index + 1, lowest, upper);
     }
   }
@@ -329,13 +325,13 @@ export class CheckedTree {
   /** Pages are never merged, only dropped when they are empty. */
   #remove(key: string): void {
     const path = this.#pathTo(key);
-    const [{ page: leaf, index }] = path;
+    const { page: leaf, index } = path;
     if (leaf.keys[index] !== key) return;
     this.#markChanged(path);
     this.#dropValue(leaf, index);
     this.#changedValues.delete(key);
     this.#values.delete(key);
-    for (const step of path) {
+    for (let step: Step | null = path; step !== null; step = step.parent) {
       removeEntry(step.page, step.index);
       if (step.page.keys.length > 0) return;
       this.#dropPage(step.id);
