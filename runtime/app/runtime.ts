@@ -24,6 +24,7 @@ import {
 } from '../../core/hooks/topic-definition.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
+import { busAddressOf } from '../client/bus-client.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
@@ -178,7 +179,7 @@ export class Runtime extends Operations {
         import('../events/move/stored-moves.ts'),
         this.#own.claim(),
       ]);
-      const znodes = clientZnodes(() => this.client());
+      const znodes = clientZnodes(() => this.#clientForCommits());
       const moves = await openingMoves(znodes, log, this.#ending.signal);
       const firstOffset = restoreOf(replicas.config)?.firstOffset;
       const eventLog = await openEventLog({ ensemble: replicas, inMemory, log, znodes, firstOffset });
@@ -523,7 +524,7 @@ export class Runtime extends Operations {
       await this.eventLog();
       this.#backup.begin(() => this.momentKeeper());
     }
-    const znodes = clientZnodes(() => this.client());
+    const znodes = clientZnodes(() => this.#clientForCommits());
     // Before `ready`: after it, clients may use up the file descriptors.
     const live = begin.pipelines === false ? null : await import('./live-config/live-config.ts');
     const pipelines = await this.#startPipelines(loaded, begin, znodes);
@@ -741,6 +742,12 @@ export class Runtime extends Operations {
       if (state === 'lost' || state === 'closed') this.#clients.delete(client);
     });
     return client;
+  }
+
+  /** A follower would forward each commit to the leader, which costs short workflows almost a tenth of their speed. */
+  #clientForCommits(): ObservableClient {
+    const { leader } = this.#ensemble.state;
+    return this.client({ firstServer: leader === null ? undefined : busAddressOf(leader) });
   }
 
   #replicaOf(which: number | 'leader'): PeerId {

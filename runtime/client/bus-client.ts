@@ -4,6 +4,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import { openPortLink } from '../kit/bus/port-link.ts';
 import type { Client } from './client.ts';
+import { formatServer, type ServerAddress } from './connection/connect-string.ts';
 import type { OpenTransport } from './connection/transport.ts';
 import type { ClientOptions } from './options.ts';
 
@@ -38,6 +39,10 @@ export interface BusClientOptions<Made extends Client> {
 /** Stands for replica 0, since a connect string has no port 0: the others' numbers end before it. */
 const PORT_OF_ZERO = 255;
 
+export function busAddressOf(replica: PeerId): ServerAddress {
+  return { host: 'replica', port: replica === 0 ? PORT_OF_ZERO : replica };
+}
+
 export function connectByBus<Made extends Client>({
   ensemble,
   make,
@@ -49,7 +54,7 @@ export function connectByBus<Made extends Client>({
   const openTransport = wrap(busTransport((port) => ensemble.openClientPort(toPeerId(port % PORT_OF_ZERO))));
   // All replicas are known, by their numbers: there is nothing to follow.
   const own = { openTransport, followsConfig: false };
-  return new make(ids.map((id) => `replica:${id === 0 ? PORT_OF_ZERO : id}`).join(',') + chroot, {
+  return new make(ids.map((id) => formatServer(busAddressOf(id))).join(',') + chroot, {
     ...options,
     ...own,
   });

@@ -77,6 +77,8 @@ export interface ClientOptions {
    * it don't move. Not needed over the bus, where all replicas are known. Default false.
    */
   readonly followsConfig?: boolean | undefined;
+  /** @internal The server to try first. Default: a random one. */
+  readonly firstServer?: SessionOptions['firstServer'];
   /** The source of time and randomness, for tests. */
   readonly clock?: SessionClock | undefined;
 }
@@ -111,6 +113,7 @@ export function resolveOptions(connectString: string, options: ClientOptions): R
   if (problems.length > 0) throw new ConfigError(problems);
   return {
     servers,
+    firstServer: options.firstServer,
     chroot: new Chroot(chroot),
     sessionTimeoutMs,
     attemptTimeoutMs: attemptTimeoutMs ?? null,

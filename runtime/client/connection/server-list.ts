@@ -23,9 +23,14 @@ export class ServerList {
   #index = 0;
   #failuresInARow = 0;
 
-  constructor(servers: readonly ServerAddress[], clock: Pick<SessionClock, 'random'>) {
+  constructor(servers: readonly ServerAddress[], clock: Pick<SessionClock, 'random'>, first?: ServerAddress) {
     this.#random = () => clock.random();
     this.#servers = this.#shuffle(servers);
+    if (first !== undefined)
+      this.#index = Math.max(
+        0,
+        this.#servers.findIndex((other) => isSameServer(other, first)),
+      );
   }
 
   get size(): number {

@@ -29,6 +29,7 @@ export interface SessionTicket {
 
 export interface LinkOptions {
   readonly servers: readonly ServerAddress[];
+  readonly firstServer?: ServerAddress | undefined;
   readonly sessionTimeoutMs: number;
   /** If null, it is derived from the session timeout (session-timing.ts). */
   readonly attemptTimeoutMs: number | null;
@@ -92,7 +93,7 @@ export class SessionLink {
   constructor(options: LinkOptions, listener: LinkListener) {
     this.#options = options;
     this.#listener = listener;
-    this.#servers = new ServerList(options.servers, options.clock);
+    this.#servers = new ServerList(options.servers, options.clock, options.firstServer);
     this.#ticket = options.ticket;
     this.#timeoutMs = options.sessionTimeoutMs;
     this.#lastHeardMs = options.clock.nowMs();

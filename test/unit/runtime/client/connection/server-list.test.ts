@@ -25,6 +25,16 @@ t('every server is tried before one is tried again, and only then is there a pau
   assert.equal(pausesMs, [0, 0, 50, 0, 0, 100, 0, 0, 200]);
 });
 
+t('it begins with the server that is asked for, and then tries the others', () => {
+  const servers = ['a', 'b', 'c'].map((host) => ({ host, port: 1 }));
+  for (const first of servers) {
+    const list = new ServerList(servers, { random: () => 0 }, { ...first });
+    assert.is(list.current, first);
+    list.onFailure();
+    assert.is.not(list.current, first);
+  }
+});
+
 t('a single server is tried again at once, then with growing pauses up to two seconds', () => {
   const list = serversOf(1);
   const pausesMs = Array.from({ length: 10 }, () => list.onFailure());
