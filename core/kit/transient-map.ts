@@ -12,9 +12,8 @@ export class TransientMap<Key, Value extends object> {
     return this.#newer.get(key) ?? this.#older.get(key);
   }
 
-  /** The key must not be in the map. */
-  add(key: Key, value: Value): void {
-    this.#newer.set(key, value);
+  set(key: Key, value: Value): void {
+    (this.#older.has(key) ? this.#older : this.#newer).set(key, value);
   }
 
   delete(key: Key): void {

@@ -91,7 +91,11 @@ export class RunCache {
 
   keep(key: string, cached: CachedRun): void {
     if (cached.run.head.status === 'running') this.#runs.set(key, cached);
-    else this.#runs.delete(key);
+    else {
+      this.#runs.delete(key);
+      // V8 keeps what a busy Map has held until its next full collection.
+      cached.replay = null;
+    }
     this.#weigh(key);
   }
 

@@ -160,7 +160,7 @@ export class KeyQueues {
     queue.slot = slot;
     if (holder === null) this.#slots[slot] = queue;
     else {
-      this.#overflow.add(key, queue);
+      this.#overflow.set(key, queue);
       this.#overflowCounts[slot] = overflowCount + 1;
     }
     return this.#link(queue);

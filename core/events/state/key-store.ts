@@ -108,6 +108,8 @@ export class KeyStore {
   onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
   readonly #store: OrderedStore;
   readonly #noteCounts: StoredCounts;
+  /** By the first character of their names: whether it may have such notes. */
+  readonly #noteKinds = new Map<string, boolean>();
 
   constructor(store: OrderedStore, counts: RecordCounts = noRecords()) {
     this.#store = store;
@@ -278,12 +280,20 @@ export class KeyStore {
 
   /** Like `note`, but does not read the text of a large one. */
   noteHead(name: string): Note | null {
-    const value = this.#store.get(`n${name}`);
+    const value = this.#mayHaveKindOf(name) ? this.#store.get(`n${name}`) : null;
     if (value === null) return null;
     const first = value.indexOf(' ');
     const second = value.indexOf(' ', first + 1);
     const [partition, expiresMs] = [Number(value.slice(0, first)), Number(value.slice(first + 1, second))];
     return { partition, name, text: value.slice(second + 1), expiresMs };
+  }
+
+  /** Each task asks for notes that most pipelines never have, such as those of streams. */
+  #mayHaveKindOf(name: string): boolean {
+    const kind = name.charAt(0);
+    if (!this.#noteKinds.has(kind))
+      this.#noteKinds.set(kind, this.#store.keys({ ...rangeOf(`n${kind}`), limit: 1 }).length > 0);
+    return this.#noteKinds.get(kind) === true;
   }
 
   task(ref: string): StoredTask | null {
@@ -407,6 +417,7 @@ export class KeyStore {
   #applyNote(note: NoteChange): void {
     const { partition, name, text, expiresMs } = note;
     const value = text === null ? null : `${partition} ${expiresMs} ${text}`;
+    if (value !== null) this.#noteKinds.set(name.charAt(0), true);
     if (value === null || !this.#store.add(`n${name}`, value)) {
       const before = this.noteHead(name);
       if (value === null && before?.partition !== partition) return;

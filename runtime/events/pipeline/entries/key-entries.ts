@@ -9,6 +9,7 @@ import { type StateView, shownState, storedChange, viewedKey } from '../../../..
 import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import { noteOfChange, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
+import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import { addressOf, type Commit, type CommitPart } from '../commit/commit.ts';
 import type { Draft } from '../commit/draft.ts';
 import { RESOLVE_CHANGE, serveEntries } from '../handler/key-reads.ts';
@@ -22,7 +23,7 @@ const UNCOMMITTED_BYTES_MAX = 32 << 20;
 export class KeyEntries implements CommitPart {
   readonly #store: PipelineStore;
   /** By key, the oldest first. */
-  readonly #uncommitted = new Map<string, Set<EntryChanges>>();
+  readonly #uncommitted = new TransientMap<string, Set<EntryChanges>>();
   readonly #drafted = new WeakMap<Draft, Map<string, StoredEntries>>();
   #bytes = 0;
 

@@ -12,6 +12,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult, WarnOnce } from '../../../../core/events/results/handler-result.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
+import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import { preciseMs } from '../../../kit/clock.ts';
 import { type StartTimer, systemClock } from '../../shared/seams.ts';
 import type { EnterContexts } from './call-contexts.ts';
@@ -78,7 +79,7 @@ export class Slots {
   readonly #queue = new Fifo<SlotRun>();
   /** Runs that keep their slot, and continue after the next report. */
   #resuming: SlotRun[] = [];
-  readonly #waiting = new Map<number, WaitingCall>();
+  readonly #waiting = new TransientMap<number, WaitingCall>();
   /** The first warning of each kind about the handler's results, and those that the next report carries. */
   readonly #warned = new Set<string>();
   #warnings: Record<string, string> | undefined;

@@ -11,6 +11,7 @@ import { type AttemptEnd, attemptFailure } from '../../../../core/events/schedul
 import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import { type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
 import type { TaskContext } from '../../../../core/hooks/tasks.ts';
+import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import type { StartTimer } from '../../shared/seams.ts';
 import type { EnterContexts } from './call-contexts.ts';
 import { checkState, type LoadedHandler } from './call-handler.ts';
@@ -56,7 +57,7 @@ interface TaskCall {
 export class TaskCalls {
   readonly #options: TaskCallsOptions;
   readonly #callMain: CallMain;
-  readonly #calls = new Map<number, TaskCall>();
+  readonly #calls = new TransientMap<number, TaskCall>();
 
   constructor(options: TaskCallsOptions, callMain: CallMain) {
     this.#options = options;

@@ -16,6 +16,7 @@ import {
 } from '../../../../core/events/tasks/task-record.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { merged } from '../../../../core/kit/merged.ts';
+import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import { type Commit, type CommitPart, lettersOf } from '../commit/commit.ts';
 import type { Draft } from '../commit/draft.ts';
 import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
@@ -52,7 +53,7 @@ export class TaskOutcomes implements CommitPart {
   readonly #held = new Map<string, Held>();
   readonly #unsent = new Set<Held>();
   /** By ref: the commit that will remove the task. A dead letter may be redriven twice. */
-  readonly #taking = new Map<string, Commit>();
+  readonly #taking = new TransientMap<string, Commit>();
   #heldChars = 0;
   /** An outcome is found again and again while it waits for a slot, and its result may be large. */
   #found = new WeakMap<PendingEvent, EndedTask>();
@@ -123,7 +124,7 @@ export class TaskOutcomes implements CommitPart {
     const { event, key } = outcome.delivery;
     const { records } = this.#options;
     const { ref = '', id } = taskOfEvent(event) ?? {};
-    if (this.#taking.has(ref)) return null;
+    if (this.#taking.get(ref) !== undefined) return null;
     const held = this.#held.get(ref);
     if (held !== undefined) return held.task.id === id ? endedOf(held.task, held.end) : null;
     const task = records.read(ref);

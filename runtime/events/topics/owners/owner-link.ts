@@ -279,7 +279,7 @@ export class OwnerLink {
     this.#ids = (this.#ids + 1) & 0x7fffffff;
     const id = this.#ids;
     return new Promise((resolve, reject) => {
-      this.#pending.add(id, { resolve: (bytes, at, end) => resolve(read(bytes, at, end)), reject });
+      this.#pending.set(id, { resolve: (bytes, at, end) => resolve(read(bytes, at, end)), reject });
       send(id);
     });
   }

@@ -5,7 +5,7 @@ import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('kit/transient-map');
 
-t('holds what a Map holds, in the same order, whatever is added and deleted', () => {
+t('holds what a Map holds, in the same order, whatever is set and deleted', () => {
   for (const seed of seedsToPlay(10)) {
     const prng = new Prng(seed);
     const map = new TransientMap<number, object>();
@@ -14,10 +14,10 @@ t('holds what a Map holds, in the same order, whatever is added and deleted', ()
       const key = prng.below(8);
       assert.is(map.get(key), model.get(key), `seed ${seed}`);
       if (prng.below(50) === 0) for (const each of [map, model]) each.clear();
-      else if (model.has(key) || prng.below(4) === 0) for (const each of [map, model]) each.delete(key);
+      else if (prng.below(2) === 0) for (const each of [map, model]) each.delete(key);
       else {
         const value = { step };
-        map.add(key, value);
+        map.set(key, value);
         model.set(key, value);
       }
       assert.equal(map.values(), [...model.values()], `seed ${seed}`);
