@@ -6,6 +6,8 @@
  *     chat     tasks that have ended, or are retrying, running, waiting or asking. Only the topic has the key `unsaved`
  *     fair     waiting tasks of two tenants, one of them urgent
  *     jobs     the same with a backlog of events
+ *
+ * The directory of commit b166a2b (format 8) has only `jobs`.
  */
 
 import { readFileSync, rmSync } from 'node:fs';
@@ -21,7 +23,7 @@ import { unpackFixture } from '../support/unpack-fixture.ts';
 import { chatOf, jobsOf, ordersOf } from './upgraded-handlers.ts';
 
 const t = suite('faults/runs and tasks upgrade', { timeoutMs: 120_000 });
-const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293 };
+const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293, 8: 1798484552312 };
 const PATIENCE = { withinMs: 30_000 };
 const FAIR = { limits: { perTenant: {} }, priorities: true };
 const { now } = Date;
@@ -50,8 +52,8 @@ async function open(version: keyof typeof WRITTEN_MS, store = 'kept'): Promise<v
     ...(version === 7 && {
       chat,
       fair: { use: chat, ...FAIR },
-      jobs: { use: jobsOf({ isUpgraded: true, calls: calls.jobs }), ...FAIR },
     }),
+    ...(version !== '6-runs' && { jobs: { use: jobsOf({ isUpgraded: true, calls: calls.jobs }), ...FAIR } }),
   };
   const pipelines = Object.entries(handlers).map(([name, handler]) => ({ name, topic: name, handler }));
   app = await start({ log: () => {}, config: { ensemble, propagator: 'log', pipelines } });
@@ -105,6 +107,13 @@ for (const store of ['kept', 'lost']) {
     await checkTasks();
     await checkStream();
     await checkTenants();
+    checkJobs();
+  });
+
+  t(`a backlog in the packs of format 8 ends once and in its order, with a store that is ${store}`, async () => {
+    await open(8, store);
+    await app.pipelines.drain();
+    checkJobs();
   });
 }
 
@@ -141,6 +150,9 @@ async function checkTenants(): Promise<void> {
     ['acme/urgent 1', 'acme/0 1', 'acme/1 1', 'acme/2 1'],
   );
   assert.equal(await countsOf('fair'), { idle: 5 });
+}
+
+function checkJobs(): void {
   assert.equal(
     calls.jobs.filter((id) => !/\d/.test(id)),
     ['urgent', 'tiny'],

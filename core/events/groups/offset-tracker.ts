@@ -43,6 +43,8 @@ export class OffsetTracker {
   /** Ranges settled before a restart, and not passed yet. */
   #ahead: readonly OffsetRange[];
   #position: number;
+  /** The run that was found last. Offsets mostly come in order. A removed run is all settled, so finding it does no harm. */
+  #found: Run | undefined;
 
   constructor({ offset, ahead }: GroupPosition) {
     this.#position = offset;
@@ -127,9 +129,8 @@ export class OffsetTracker {
 
   /** Ignores offsets that are not in progress: they were settled before, or belong to another member now. */
   settle(offsets: readonly number[]): void {
-    let run: Run | undefined;
     for (const offset of offsets) {
-      if (run === undefined || !has(run, offset)) run = this.#find(offset);
+      const run = this.#find(offset);
       if (run === undefined || (run.unsettled & bitOf(run, offset)) === 0) continue;
       run.unsettled ^= bitOf(run, offset);
       this.#unsettledCount -= 1;
@@ -142,6 +143,11 @@ export class OffsetTracker {
   }
 
   #find(offset: number): Run | undefined {
+    if (this.#found === undefined || !has(this.#found, offset)) this.#found = this.#search(offset);
+    return this.#found;
+  }
+
+  #search(offset: number): Run | undefined {
     let low = 0;
     let high = this.#runs.size - 1;
     while (low <= high) {

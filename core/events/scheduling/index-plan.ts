@@ -96,13 +96,13 @@ export class IndexPlan {
   /** The next events to store, at most `max`; each queue's in order. Answer each with `Scheduler.onStored` or `onNotStored`. */
   take(max: number): readonly ToStore[] {
     const taken: ToStore[] = [];
-    for (const queue of this.#wanted) {
-      if (taken.length >= max) break;
-      queue.isStoreDeferred = mustDefer(queue);
-      if (queue.isStoreDeferred || takeFrom(queue, taken, max)) this.#wanted.delete(queue);
-    }
     // A set that lives long keeps its past members in memory: see `TransientMap`.
-    if (this.#wanted.size < max) this.#wanted = new Set(this.#wanted);
+    const left = new Set<KeyQueue>();
+    for (const queue of this.#wanted) {
+      queue.isStoreDeferred = mustDefer(queue);
+      if (!queue.isStoreDeferred && (taken.length >= max || !takeFrom(queue, taken, max))) left.add(queue);
+    }
+    this.#wanted = left;
     while (taken.length < max) {
       const event = this.#delayed.shift();
       if (event === undefined) break;

@@ -501,18 +501,25 @@ export class Scheduler {
     return stopped;
   }
 
+  /**
+   * A shortcut for `onStored` and `FairQueues.unload`, in the usual case of a backlog: the store is about to tell the event's lane.
+   * @returns whether the event has left memory. If so, it was alone in its queue, so the order of the calls does not matter
+   */
+  leaveToStore(event: PendingEvent, { rank }: StoredEvent): boolean {
+    const queue = event.status === 'done' || event.queue === null ? null : queueOf(event);
+    if (queue === null || rank === undefined || this.#fair === null || !isOnlyNew(queue, event)) return false;
+    queue.remove(event);
+    queue.mayHaveGap = queue.key !== null;
+    this.#counts.move(event, 'drop');
+    this.#reschedule(queue);
+    return true;
+  }
+
   /** The index has the event now, and its offset is committed. */
   onStored(event: PendingEvent, stored: StoredEvent): void {
     event.isStoring = false;
     if (event.status === 'done') return;
     const queue = event.queue === null ? null : queueOf(event);
-    if (queue !== null && stored.rank !== undefined && this.#fair !== null && isOnlyNew(queue, event)) {
-      // The usual case of a backlog, and a shortcut for `FairQueues.unload`: the store is about to tell the event's lane.
-      queue.remove(event);
-      queue.mayHaveGap = queue.key !== null;
-      this.#counts.move(event, 'drop');
-      return this.#reschedule(queue);
-    }
     const wasQueued = (event.stored?.as ?? AS_DELAYED) !== AS_DELAYED;
     if (queue !== null && event.hasCredit) queue.credits -= 1;
     if (queue !== null && !wasQueued && stored.as !== AS_DELAYED) queue.lastStored = event;

@@ -25,6 +25,9 @@ import {
   type WaitingRecord,
 } from './record-format.ts';
 
+/** Without these, a key needs only quotes to be JSON, which saves a call that is slow for short strings. */
+const ESCAPED = /[^ !#-[\]-~]/;
+
 type Place = Omit<WaitingEntry, 'text'>;
 
 interface Pack extends Place {
@@ -201,5 +204,5 @@ function nameOf({ partition, id }: Place): string {
 }
 
 function stemOf(key: string | null): string {
-  return `b${JSON.stringify(key)}/`;
+  return key === null || ESCAPED.test(key) ? `b${JSON.stringify(key)}/` : `b"${key}"/`;
 }

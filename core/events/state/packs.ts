@@ -8,7 +8,7 @@
 
 import type { WaitingRecord } from './record-format.ts';
 
-export const PACK_EVENTS_MAX = 16;
+export const PACK_EVENTS_MAX = 32;
 /** Of a pack with several events. */
 export const PACK_CHARS_MAX = 6000;
 

@@ -8,6 +8,7 @@
  *     threadkeeper.note       n/<partition>/<name>     <expiresMs>:<text>
  *
  * Where tenants or priorities decide the order, a queued event ends with its priority and its stamp, and may share its record: see packs.ts.
+ * Its delivery is usually a list: see short-delivery.ts.
  * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter arrives with a negative id.
  *
  * The data is a string with its numbers first, so that a restart can keep a million records without parsing them.
@@ -18,10 +19,12 @@ import type { Delivery } from '../contracts.ts';
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
 import type { Rank } from '../tenants/lane.ts';
+import { fullDeliveryOf, isShort, shortDeliveryOf } from './short-delivery.ts';
 
 const WAITING = 'threadkeeper.waiting';
 const KEY = 'threadkeeper.key';
 const NOTE = 'threadkeeper.note';
+const ZERO = 0x30;
 
 /** `as` of a delayed event. Those in the queue of their key are stored with the number of their attempt. */
 export const AS_DELAYED = 0;
@@ -138,8 +141,9 @@ export type StoreRecord =
 
 /** @throws TypeError, RangeError for an event that JSON cannot express */
 export function waitingText({ dueMs, as, seek, rank }: WaitingHead, pulled: Delivery): string {
-  const delivery = { ...pulled, assignment: undefined };
-  const record = recordJsonOf(delivery.event) ?? null;
+  const record = recordJsonOf(pulled.event) ?? null;
+  const short = rank !== undefined && record === null ? shortDeliveryOf(pulled) : null;
+  const delivery = short ?? { ...pulled, assignment: undefined };
   if (rank !== undefined) return JSON.stringify([dueMs, as, seek, delivery, record, rank.priority, rank.stamp]);
   return JSON.stringify(record === null ? [dueMs, as, seek, delivery] : [dueMs, as, seek, delivery, record]);
 }
@@ -158,9 +162,13 @@ export function hasRank(text: string): boolean {
   return !text.endsWith('}]');
 }
 
+/** `Number` is slow for so many digits. */
 export function rankIn(text: string): Rank {
-  const comma = text.lastIndexOf(',');
-  return { priority: Number(text[comma - 1]), stamp: Number(text.slice(comma + 1, -1)) };
+  let stamp = 0;
+  let at = text.length - 2;
+  for (let weight = 1; text.charCodeAt(at) >= ZERO; at -= 1, weight *= 10)
+    stamp += weight * (text.charCodeAt(at) - ZERO);
+  return { priority: text.charCodeAt(at - 1) - ZERO, stamp };
 }
 
 export function storedEventOf({ partition: home, id, text }: WaitingEntry): StoredEvent {
@@ -177,10 +185,11 @@ export function isCleared({ text }: WaitingEntry, seek: number): boolean {
 
 export function deliveryIn(text: string): Delivery {
   const [, , , delivery, record = null] = JSON.parse(text);
+  if (isShort(delivery)) return fullDeliveryOf(delivery);
   return record === null ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };
 }
 
-const USUAL_START = /^[^{]*\{"topic":"[^"\\]*","partition":\d+,"offset":\d+,"key":"([^"\\]*)"/;
+const USUAL_START = /^\[[^[{]*(?:\[|\{"topic":"[^"\\]*","partition":\d+,"offset":\d+,"key":)"([^"\\]*)"/;
 
 /** The key of an ordinary event from a topic, without parsing it. Undefined: ask `deliveryIn`. */
 export function usualKeyIn(text: string): string | undefined {

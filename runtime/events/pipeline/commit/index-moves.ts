@@ -119,6 +119,8 @@ export class IndexMoves {
   #onStored(moves: readonly Move[]): void {
     const { store, scheduler, feed } = this.#options.intake;
     const queues = new Set<KeyQueue>();
+    // The newest first, because they are at the ends of their lanes' heaps.
+    for (const { event, encoded } of moves.toReversed()) scheduler.leaveToStore(event, encoded.stored);
     for (const { event, encoded } of moves) {
       scheduler.onStored(event, encoded.stored);
       feed.onStored(event, encoded.stored);

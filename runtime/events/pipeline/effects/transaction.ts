@@ -77,6 +77,7 @@ export function joinOps(part: readonly ZnodeOp[], plan: readonly ZnodeOp[]): rea
 
 /** If a delivery came again while its first copy was in progress, one transaction with both would apply its effects twice. */
 function rejectDuplicates(settles: readonly Delivery[]): void {
+  if (isAscending(settles)) return;
   const seen = new Map<number, Set<number>>();
   for (const { partition, offset } of settles) {
     const offsets = seen.get(partition);
@@ -84,6 +85,15 @@ function rejectDuplicates(settles: readonly Delivery[]): void {
     else if (offsets.has(offset)) throw new FencedError(`event ${partition}/${offset} was delivered twice`);
     else offsets.add(offset);
   }
+}
+
+function isAscending(deliveries: readonly Delivery[]): boolean {
+  const lastOffsets: number[] = [];
+  for (const { partition, offset } of deliveries) {
+    if (offset <= (lastOffsets[partition] ?? -Infinity)) return false;
+    lastOffsets[partition] = offset;
+  }
+  return true;
 }
 
 function byTopic(publishes: readonly TopicEvents[]): readonly TopicEvents[] {

@@ -18,9 +18,11 @@ type Job = Record<'partition' | 'id' | 'priority' | 'stamp' | 'as', number> & { 
 function recordOf({ partition, id, key, as, priority, stamp }: Job) {
   const data = id % 7 === 0 ? '\n'.repeat(20 * id) : undefined;
   const event = { specversion: '1.0', id: String(id), source: '/', type: 'job', data } as const;
+  // Packs mix both forms of a delivery.
+  const usual = id % 3 > 0 && key !== null && { partitionkey: key, time: '2026-01-01T00:00:00Z' };
   const text = waitingText(
     { dueMs: 0, as, seek: 0, rank: { priority, stamp } },
-    { topic: 'in', partition, offset: id, key, event },
+    { topic: 'in', partition, offset: id, key, event: { ...event, ...usual }, timeMs: 0, topicId: 'id' },
   );
   return { type: 'waiting', partition, id, text } as const;
 }
