@@ -16,9 +16,8 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   const { run } = turn;
   const { workflow, warn } = turn.cached.services;
   const type = JSON.stringify(event.type);
-  const early = { number: ++run.head.order, atMs: run.nowMs, storedAtMs, event: copyOf(event) };
+  const early = keepEvent(run, event, storedAtMs);
   const max = limitsOf(run);
-  run.addEarly(early);
   turn.event = early;
   if (run.head.status === 'running') await turn.proceed();
   else expireEarlyEvents(turn);
@@ -31,6 +30,12 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   throw new NonRetryableError(
     `no waitFor has asked for event ${type}, and this key keeps at most ${max.events} early events and ${max.bytes} bytes: redrive it once the run waits`,
   );
+}
+
+export function keepEvent(run: Run, event: CloudEvent, storedAtMs: number): StoredEvent {
+  const early = { number: ++run.head.order, atMs: run.nowMs, storedAtMs, event: copyOf(event) };
+  run.addEarly(early);
+  return early;
 }
 
 function limitsOf({ head }: Run): { readonly events: number; readonly bytes: number } {

@@ -20,7 +20,7 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import { type CachedRun, RunCache } from './cache.ts';
-import { addEarlyEvent, expireEarlyEvents, takeEarlyCancel } from './early-events.ts';
+import { addEarlyEvent, expireEarlyEvents, keepEvent, takeEarlyCancel } from './early-events.ts';
 import { messageOf, propertiesOf } from './errors.ts';
 import { idsOfRun } from './ids.ts';
 import type { Workflow } from './replay.ts';
@@ -68,8 +68,7 @@ export class WorkflowHandler {
     }
     return await this.#turn(call, async (turn) => {
       const { head, nowMs } = turn.run;
-      // A topic in memory has no records, and so no timestamps.
-      const storedAtMs = Math.min(nowMs, call.timeMs ?? (Date.parse(event.time ?? '') || nowMs));
+      const storedAtMs = storedAtMsOf(call, nowMs);
       if (head.status === 'not-started') expireEarlyEvents(turn);
       if (event.type === startOn) return await this.#onStart(turn, event, call, storedAtMs);
       const isCancel = event.type === cancelOn && head.status === 'running';
@@ -168,9 +167,10 @@ export class WorkflowHandler {
     });
   }
 
-  /** A turn has failed for good, as when its emit is refused. An event stays a dead letter of its own. */
+  /** A turn has failed for good, as when its emit is refused. */
   async onFailure({ task, timer, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
-    if ((task ?? timer) === undefined || stateIn(call)?.status !== 'running') return {};
+    if (stateIn(call)?.status !== 'running') return {};
+    if ((task ?? timer) === undefined) return await this.#onFailedEvent(call);
     const result = await this.#turn(call, async (turn) => {
       const { run } = turn;
       if (task !== undefined) {
@@ -188,9 +188,32 @@ export class WorkflowHandler {
     return { ...result, handled: task !== undefined };
   }
 
-  async #turn(call: Call, act: (turn: Turn) => Promise<void>): Promise<TypedResult> {
+  /**
+   * If only its commit was refused, the event is committed alone, and the timer then meets the same failure. As a dead letter, an
+   * approval would miss its deadline, and a cancel would let the run continue.
+   */
+  async #onFailedEvent(call: Call): Promise<TypedResult & { handled?: boolean }> {
+    const { event } = call;
+    // A turn changes the state that it is given.
+    const state = copyOf(stateIn(call));
+    if (event.type === this.#workflow.startOn) return {};
+    // If the turn itself throws, as for a schema, the event is at fault.
+    if ((await this.handle(event, call).catch(() => null)) === null) return {};
+    const keep = async (turn: Turn): Promise<void> => {
+      const { head, nowMs } = turn.run;
+      if (head.undoing || head.hasReturned) return;
+      if (event.type === this.#workflow.cancelOn) {
+        turn.abortOnCancel();
+        turn.cancel();
+      } else keepEvent(turn.run, event, storedAtMsOf(call, nowMs));
+      if (!head.stuck?.hasLetter) turn.timers.continue = { at: nowMs };
+    };
+    return { ...(await this.#turn(call, keep, state)), handled: true };
+  }
+
+  async #turn(call: Call, act: (turn: Turn) => Promise<void>, state = stateIn(call)): Promise<TypedResult> {
     const key = call.key ?? '';
-    const cached = await this.#cache.forTurn(key, stateIn(call), call.entries);
+    const cached = await this.#cache.forTurn(key, state, call.entries);
     const { run } = cached;
     cached.token = null;
     return await cached.alone(async () => {
@@ -232,6 +255,11 @@ export class WorkflowHandler {
 /** The runtime has checked the state with `RUN_SCHEMA`. */
 function stateIn({ state }: { readonly state?: unknown }): RunHead | WorkflowRun | undefined {
   return state as RunHead | WorkflowRun | undefined;
+}
+
+/** A topic in memory has no records, and so no timestamps. */
+function storedAtMsOf({ timeMs, event }: Call, nowMs: number): number {
+  return Math.min(nowMs, timeMs ?? (Date.parse(event.time ?? '') || nowMs));
 }
 
 function hasEnded({ status }: Pick<RunHead, 'status'>): boolean {

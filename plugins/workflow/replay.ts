@@ -8,7 +8,7 @@
 import { nextTick } from 'node:process';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
 import { AwaitedPromise, PromiseUse } from './awaited.ts';
-import type { RunContext, StepRetry } from './context.ts';
+import { type RunContext, StepError, type StepRetry } from './context.ts';
 import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
 import { faultInName } from './options.ts';
 import type { Run, StoredStep } from './run.ts';
@@ -102,6 +102,8 @@ export class Replay {
   readonly #latest = new Map<string, Request>();
   #isRunning = false;
   #hasProgressed = false;
+  /** What items of `map` have thrown, if the first did so at a point that the run had passed. */
+  #itemFaults: Set<unknown> | undefined;
 
   constructor(run: Run, services: RunServices) {
     this.run = run;
@@ -110,10 +112,24 @@ export class Replay {
   }
 
   /** Whether `run` has stopped at a point that the run had passed. After new results and all recorded steps, a deploy has only reordered them. */
-  get isBehind(): boolean {
+  get #isBehind(): boolean {
     return (
       this.isRepeating && !(this.#hasProgressed && [...this.run.steps.keys()].every((id) => this.requests.has(id)))
     );
+  }
+
+  /** Whether new code is the cause of what `run` has thrown. */
+  isDeployFault(error: unknown): boolean {
+    return (this.#itemFaults?.has(error) || this.#isBehind) && !(error instanceof StepError);
+  }
+
+  /** `map` rejects only after its running items. By then the replay has left the point at which the first one threw. */
+  onItemError(error: unknown): void {
+    const { head } = this.run;
+    if (error instanceof StepError || head.hasItemThrown) return;
+    if (this.#isBehind) this.#itemFaults ??= new Set();
+    if (this.#itemFaults === undefined) head.hasItemThrown = true;
+    else this.#itemFaults.add(error);
   }
 
   async start(context: Parameters<Workflow['run']>[1]): Promise<void> {

@@ -3,7 +3,8 @@
 import type { LabelSettings, Labels, TimerSetting } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 import { byOrder, type Run, type StoredStep } from './run.ts';
-import type { WorkflowRun } from './run-state.ts';
+import { labelOf, type WorkflowRun } from './run-state.ts';
+import type { Warn } from './scope.ts';
 import { sizeOf } from './values.ts';
 
 /**
@@ -41,13 +42,19 @@ export function isRetried({ status }: Pick<WorkflowRun, 'status'>, labels: Label
   return status === 'failed' && labels.status === 'running';
 }
 
-export function beginRetry(run: Run): void {
+export function beginRetry(run: Run, warn: Warn): void {
   const cleared = { endedAtMs: undefined, undoing: undefined, error: undefined, isExpected: undefined };
   Object.assign(run.head, { status: 'running', retry: 'resetting' }, cleared);
   // If `run` throws after its last result again, the run fails again: no deploy is at fault.
   const ended = [...run.steps.values()].filter(({ kind, status }) => kind !== 'emit' && status !== 'abandoned');
   const last = ended.sort(byOrder).at(-1);
   if (last !== undefined) run.save(Object.assign(last, { isNew: true }));
+  const failed = ended.find(({ status }) => status === 'failed');
+  const reused = failed && [...run.steps.values()].find(({ nth, number }) => nth && number > failed.order);
+  if (failed === undefined || reused === undefined) return;
+  const risk = 'If run now takes another path, a round of its loop can get the results of another';
+  const found = `${labelOf(failed)} is retried, and ${labelOf(reused)} after it reuses a name`;
+  warn('reused name', `${found}. ${risk}: check its steps, and put the item in each name`);
 }
 
 /** @returns false if the commit is full before all are reset */

@@ -46,6 +46,8 @@ export interface RunHead
   isCancelling?: true;
   /** `run` itself has thrown a NonRetryableError, so the failure needs no attention. */
   isExpected?: true;
+  /** An item of `map` has thrown at a new point, so no deploy is at fault if a replay does the same. */
+  hasItemThrown?: true;
   /** `requested`: it is retried once it is undone. `resetting`: its failed and undone steps are being reset. */
   retry?: 'requested' | 'resetting';
   /** The run waits for a redrive. Its next timer becomes the dead letter. */
@@ -268,10 +270,10 @@ export class Run {
   }
 
   /** @param undoing  the step whose undo is next */
-  labels(undoing?: StoredStep): LabelSettings {
+  labels(undoing?: StoredStep, awaited: ReadonlySet<StoredStep> = this.pending): LabelSettings {
     const { workflow, status, stuck, error = 'failed', isExpected } = this.head;
-    const [oldest] = this.pending;
-    const more = this.pending.size > 1 ? ` and ${this.pending.size - 1} more` : '';
+    const [oldest] = awaited;
+    const more = awaited.size > 1 ? ` and ${awaited.size - 1} more` : '';
     const next = undoing === undefined ? oldest && labelOf(oldest) + more : `the undo of ${labelOf(undoing)}`;
     const problem = status === 'failed' && !isExpected ? error : stuck?.error;
     const short = (text?: string) => text?.slice(0, LABEL_MAX);

@@ -53,7 +53,7 @@ async function map<Item, Result>(
       try {
         results[index] = await scopes.run({ ...scope, items: new Map(outer).set(all, index) }, each, item, index);
       } catch (error) {
-        errors.push(error);
+        if (errors.push(error) === 1 && scopes.getStore()?.inside === undefined) replay.onItemError(error);
       }
     }
   };

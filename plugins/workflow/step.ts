@@ -47,7 +47,10 @@ export class Step extends Request {
 
   constructor(replay: Replay, name: string, action: Action, options: StepOptions) {
     super(replay, undefined, name);
-    this.options = { ...replay.services.workflow.retry, ...options };
+    const { retry } = replay.services.workflow;
+    const merged: Record<string, unknown> = { ...options };
+    for (const option in retry) merged[option] ??= propertiesOf(retry)[option];
+    this.options = merged;
     this.#action = action;
   }
 

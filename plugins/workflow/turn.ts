@@ -17,7 +17,6 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import type { CachedRun, RunningAttempt } from './cache.ts';
-import { StepError } from './context.ts';
 import { messageOf, propertiesOf, UnsupportedError, UsageError } from './errors.ts';
 import type { Replay, Request } from './replay.ts';
 import { beginRetry, resetSteps } from './retry.ts';
@@ -42,6 +41,8 @@ export class Turn {
   event: StoredEvent | undefined;
   readonly #running: () => Iterable<RunningAttempt>;
   #wakeAtMs = Infinity;
+  /** Set if a deploy has dropped or renamed some of the pending steps: the others. */
+  #awaited: ReadonlySet<StoredStep> | undefined;
 
   constructor(cached: CachedRun, running: () => Iterable<RunningAttempt>) {
     this.cached = cached;
@@ -51,7 +52,7 @@ export class Turn {
 
   result() {
     const { run, timers, replies } = this;
-    const labels = run.labels(this.cached.toUndo?.at(-1));
+    const labels = run.labels(this.cached.toUndo?.at(-1), this.#awaited);
     const trace = (run.start && traceOf(run.start.event)) ?? undefined;
     return Object.assign(run.takeChanges(), { labels, timers, trace }, replies.length > 0 && { replies });
   }
@@ -87,7 +88,7 @@ export class Turn {
   }
 
   retry(): void {
-    beginRetry(this.run);
+    beginRetry(this.run, this.cached.services.warn);
     Object.assign(this.cached, { replay: null, toUndo: null });
     this.timers.retry = null;
   }
@@ -136,6 +137,8 @@ export class Turn {
       replay.update(request);
     }
     for (const { record } of replay.waiting) this.#wakeAtMs = Math.min(this.#wakeAtMs, record?.dueAtMs ?? Infinity);
+    if (run.pending.size > replay.open.size)
+      this.#awaited = new Set([...run.pending].filter((record) => replay.requests.has(idOf(record))));
   }
 
   /** @returns false if the commit is full before all have their records */
@@ -172,7 +175,7 @@ export class Turn {
     const errorOf = (): unknown => replay.misuse ?? propertiesOf(outcome).error;
     const returned = outcome !== null && 'value' in outcome ? outcome : null;
     if (returned !== null) head.hasReturned = true;
-    else if (replay.isBehind && !(errorOf() instanceof StepError))
+    else if (replay.isDeployFault(errorOf()))
       return this.#getStuck(errorOf(), 'run has failed at a point that it had already passed');
     if (!(await this.#emitRest(replay))) return;
     if (returned !== null && replay.misuse === null) return await this.#onReturn(replay, returned.value);

@@ -11,6 +11,7 @@ import {
   type WorkflowContext,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
+import type { RunHead } from '../../../../plugins/workflow/run.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
@@ -239,6 +240,99 @@ t(
   },
 );
 
+const mapping =
+  (afterPause: () => void): Run =>
+  async (context) => {
+    await undoable(context, 'a');
+    await context.map([1, 2], (n) => context.sleep(`${n}`, n * HOUR).then(afterPause));
+    return 'mapped';
+  };
+
+t("a deploy's bug in a finished item of map undoes nothing, though another item ends after it", async () => {
+  await open(mapping(() => {}));
+  await send('start');
+  await topology.advance(1.5 * HOUR);
+  code = mapping(() => JSON.parse('bug'));
+  await topology.advance(HOUR);
+  assert.match((await problems()).join(), /already passed: SyntaxError/);
+  await topology.redrive('flow');
+  code = mapping(() => {});
+  await topology.redrive('flow');
+  assert.equal([await result(), calls], ['mapped', ['a']]);
+});
+
+t('an item of map that throws at a new point fails the run, through replays and a retry', async () => {
+  await open(mapping(() => JSON.parse('bad input')));
+  assert.is(await result(), 'failed');
+  await retryRun(topology, 'flow', 'k');
+  assert.equal([await result(), calls], ['failed', ['a', 'undo a', 'a', 'undo a']]);
+});
+
+t('a run of data format 8 that has caught an error of map continues, and can still fail', async () => {
+  await open(async (context) => {
+    await mapping(() => JSON.parse('bad input'))(context).catch(() => context.waitFor('go'));
+    throw new NonRetryableError('declined');
+  });
+  await send('start');
+  await topology.advance(3 * HOUR);
+  for await (const stored of topology.states('flow', { raw: true })) {
+    const { hasItemThrown, ...old }: RunHead = unchecked(stored.state);
+    assert.ok(hasItemThrown);
+    await topology.setState('flow', 'k', { state: { ...old, token: 'old' } }, { raw: true });
+  }
+  await send('go');
+  assert.equal([await result(), calls], ['failed', ['a', 'undo a']]);
+});
+
+t('an approval still counts if the commit after it is refused, and the fix comes after its deadline', async () => {
+  let topic = 'misspelled';
+  await open(async (context) => {
+    await undoable(context, 'a');
+    if (!(await context.waitFor('go', { timeoutMs: HOUR }))) throw new NonRetryableError('too late');
+    context.emit('approved', topic, { type: 'approved' });
+    return 'approved';
+  });
+  await send('start');
+  await send('go');
+  await topology.advance(2 * HOUR);
+  assert.match((await problems()).join(), /misspelled/);
+  topic = 'out';
+  await topology.redrive('flow');
+  assert.equal([await result(), calls, topology.events('out').length], ['approved', ['a'], 1]);
+});
+
+t("a cancel still counts if a schema refuses its child's cancelWith", async () => {
+  await open(
+    async (context) => {
+      if (context.key === 'child') return await context.sleep('work', HOUR);
+      await context.call('child', 'in', { type: 'start', partitionkey: 'child' }, { cancelWith: 'stop' });
+      return await undoable(context, 'ship');
+    },
+    { schemas: { in: { schema: { type: 'string' }, types: ['stop'] } } },
+  );
+  await send('start');
+  await send('cancel');
+  await topology.advance(2 * HOUR);
+  assert.match((await problems()).join(), /schema/);
+  await topology.redrive('flow');
+  assert.equal([await result(), calls], ['cancelled', []]);
+});
+
+t('a run is not listed as waiting for a sleep that a deploy has dropped', async () => {
+  await open(({ sleep }) => sleep('old', HOUR));
+  await send('start');
+  code = ({ waitFor }) => waitFor('go');
+  await topology.advance(2 * HOUR);
+  assert.equal(Object.keys(await topology.countStates('flow', { by: 'waitsFor' })), ['waitFor "go"']);
+});
+
+t("a step's option that is undefined leaves the workflow's default", async () => {
+  const run: Run = ({ step }) => step('a', () => assert.ok(!calls.push('a')), { attempts: undefined });
+  const use = defineWorkflow({ name: 'flow', startOn: 'start', retry: { attempts: 1 }, run: (_, c) => run(c) });
+  await open(run, {}, { use });
+  assert.equal([await result(), calls], ['failed', ['a']]);
+});
+
 t('retryRun keeps results and the winners of races, and gives only undone steps new ids', async () => {
   await open(async ({ step, sleep }) => {
     await step('kept', ({ id }) => calls.push(id));
@@ -252,6 +346,18 @@ t('retryRun keeps results and the winners of races, and gives only undone steps 
   assert.equal([await result(), calls.map((id) => calls.indexOf(id)), await problems()], [4, [0, 1, 2, 3, 2], []]);
   assert.match(String(await retryRun(topology, 'flow', 'k').catch(String)), /is done/);
 });
+
+for (const isReused of [true, false])
+  t(`retryRun ${isReused ? 'warns of reused' : 'accepts unique'} names after a caught failure`, async () => {
+    await open(async ({ step }) => {
+      for (const n of [1, 2])
+        await step(isReused ? 'fetch' : `fetch ${n}`, () => assert.is(n, 2), { attempts: 1 }).catch(() => {});
+      throw new Error('incomplete');
+    });
+    await result();
+    await retryRun(topology, 'flow', 'k');
+    assert.is(topology.lines.join().includes('put the item in each name'), isReused);
+  });
 
 t("a child's failure cancels its sibling, and retryRun continues both", async () => {
   let isBroken = true;
