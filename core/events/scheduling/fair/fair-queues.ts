@@ -68,6 +68,8 @@ interface Member extends DueItem {
   outages: number;
   /** Its events that their lanes have passed, and that it has not taken. */
   passed: readonly LaneEntry[];
+  /** Whether it has looked for its stored events. From then on its lane is not guessed, or a wrong guess would repeat at every step. */
+  hasRead: boolean;
 }
 
 export class FairQueues {
@@ -244,7 +246,7 @@ export class FairQueues {
     const { queue, tenant } = member;
     // Behind a backlog, most new queues leave memory before their turn. Their keys' stored events are in their lanes anyway.
     const isNew = queue.first === queue.cursor && queue.first?.hasCredit === true && member.passed.length === 0;
-    const mustRead = isAtGap(queue) && !(isNew && this.#backlog.byTenant.has(tenant));
+    const mustRead = isAtGap(queue) && !(isNew && !member.hasRead && this.#backlog.byTenant.has(tenant));
     const stored = mustRead ? this.#gapOf(member, 1)[0] : undefined;
     if (stored === undefined && mustRead) queue.mayHaveGap = false;
     if (stored === undefined && queue.cursor === null) return;
@@ -273,6 +275,7 @@ export class FairQueues {
     const { queue } = member;
     const size = Math.max(this.#fairness.runMax, Math.min(PAGE_MAX, queue.length - queue.credits));
     const events = this.#gapOf(member, size + 1);
+    member.hasRead = true;
     queue.mayHaveGap = events.splice(size).length > 0;
     member.passed = member.passed.filter((entry) => !events.some(({ stored }) => stored.id === placeAt(entry).id));
     this.#host.load(queue, events, now);
@@ -368,6 +371,7 @@ export class FairQueues {
       running: 0,
       outages: 0,
       passed: [],
+      hasRead: false,
       dueMs: 0,
       order: 0,
       heapPosition: -1,

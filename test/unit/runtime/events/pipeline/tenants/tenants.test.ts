@@ -2,6 +2,7 @@
 
 import type { EventInit } from '../../../../../../core/events/envelope/envelope.ts';
 import { NonRetryableError } from '../../../../../../core/events/results/failure.ts';
+import { Backlog } from '../../../../../../core/events/scheduling/fair/backlog.ts';
 import { type PathOptions, PathRig } from '../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
@@ -191,6 +192,29 @@ for (const [what, next] of [
     assert.is(rig.status.stored, 0);
   });
 }
+
+t('a new event behind a stored one of a lower priority does not read it again at every step', async () => {
+  const { rig, done } = await start({ priorities: true });
+  await rig.publish(jobs('a', 200), { priority: 5 });
+  await rig.clock.advance(2050);
+  // New events now stay in memory, as they do during a slow commit or at `backlogMiB`.
+  rig.options = { ...rig.options, settings: {} };
+  await rig.reload();
+  const { take } = Backlog.prototype;
+  let loads = 0;
+  Backlog.prototype.take = function (stored) {
+    loads += 1;
+    take.call(this, stored);
+  };
+  try {
+    await rig.publish(Array.from({ length: 30 }, (_, n) => `new ${n}:a/${170 + n}`));
+    await rig.clock.advance(30_000);
+  } finally {
+    Backlog.prototype.take = take;
+  }
+  assert.is(done.length, 230);
+  assert.ok(loads < 2 * 200, `it loaded ${loads} events`);
+});
 
 t("status and a key's timeline say who waits and why, also in a pause after a restart", async () => {
   const { rig } = await start({ concurrency: 9, limits: { perTenant: { concurrent: 2 } } });
