@@ -617,6 +617,8 @@ export class Scheduler {
         unload: (queue, events) => this.#unload(queue, new Set(events)),
         store: (queue) => this.index.want(queue),
         isStopped: (partition) => this.#stopped.has(partition),
+        willDrop: (delivery, { wallMs }) =>
+          isExpired(timesOf(delivery.event), wallMs) || (this.marks.size > 0 && this.marks.cover(delivery)),
         isFull: () => this.storedBytes >= storedBytesMax,
       });
     const queues = this.#queues.all();

@@ -8,6 +8,7 @@
  */
 
 import { Fifo } from '../../../kit/fifo.ts';
+import type { Delivery } from '../../contracts.ts';
 import type { Instant } from '../../envelope/event-times.ts';
 import { laneEntryOf, placeAt, stampAt } from '../../state/backlog-lanes.ts';
 import { deliveryIn, type WaitingEvent } from '../../state/record-format.ts';
@@ -45,6 +46,8 @@ export interface QueueHost {
   unload(queue: KeyQueue, events: readonly PendingEvent[]): void;
   store(queue: KeyQueue): void;
   isStopped(partition: number): boolean;
+  /** Whether the event has expired or is cancelled. */
+  willDrop(delivery: Delivery, now: Instant): boolean;
   /** Whether waiting events have used up their memory. */
   isFull(): boolean;
 }
@@ -70,6 +73,8 @@ interface Member extends DueItem {
   passed: readonly LaneEntry[];
   /** Whether it has looked for its stored events. From then on its lane is not guessed, or a wrong guess would repeat at every step. */
   hasRead: boolean;
+  /** Its first stored event will never start. The next ones probably won't either, and one by one each would take a commit. */
+  isDropping: boolean;
 }
 
 export class FairQueues {
@@ -214,7 +219,9 @@ export class FairQueues {
   }
 
   onStarted(queue: KeyQueue, elapsedMs: number): void {
-    const { lane } = this.#memberOf(queue);
+    const member = this.#memberOf(queue);
+    const { lane } = member;
+    member.isDropping = false;
     this.onChanged(queue);
     if (lane === null) return;
     this.#rotation.spend(lane.tenant, queue.active, elapsedMs);
@@ -263,17 +270,20 @@ export class FairQueues {
     work.from = positionAfter(entry);
     work.first = null;
     if (event === null) return;
-    const queue = this.#host.open(deliveryIn(event.stored.text ?? '').key, event.partition, now);
+    const delivery = deliveryIn(event.stored.text ?? '');
+    const queue = this.#host.open(delivery.key, event.partition, now);
     if (queue.key === null) return this.#host.load(queue, [event], now);
     const member = this.#memberOf(queue);
     if (!member.passed.some(({ at }) => at === entry.at)) member.passed = [...member.passed, entry];
+    member.isDropping = this.#host.willDrop(delivery, now);
     queue.mayHaveGap = true;
     if (isAtGap(queue) && queue.active === 0) this.#fillGap(member, now);
   }
 
   #fillGap(member: Member, now: Instant): void {
     const { queue } = member;
-    const size = Math.max(this.#fairness.runMax, Math.min(PAGE_MAX, queue.length - queue.credits));
+    const page = member.isDropping ? PAGE_MAX : Math.min(PAGE_MAX, queue.length - queue.credits);
+    const size = Math.max(this.#fairness.runMax, page);
     const events = this.#gapOf(member, size + 1);
     member.hasRead = true;
     queue.mayHaveGap = events.splice(size).length > 0;
@@ -372,6 +382,7 @@ export class FairQueues {
       outages: 0,
       passed: [],
       hasRead: false,
+      isDropping: false,
       dueMs: 0,
       order: 0,
       heapPosition: -1,

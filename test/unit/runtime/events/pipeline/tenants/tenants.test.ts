@@ -153,6 +153,27 @@ t('cancel and erase drop events of the backlog, also beyond what a cancel reads 
   assert.equal([started.slice(150), rig.status.cancelled, rig.status.stored], [['later'], 2101, 0]);
 });
 
+for (const how of ['expired', 'cancelled'] as const) {
+  t(`the ${how} events of one key leave the backlog in few commits`, async () => {
+    const { rig, done } = await start({ limits: { perTenant: { perSecond: 0.2, burst: 1 } } }, { pipeline: {} });
+    const expiresat = new Date(rig.clock.now() + 3000).toISOString();
+    const count = how === 'expired' ? 300 : 2300;
+    await rig.publish(['first:a/k']);
+    await rig.publish(jobs('a', count, 'a/k'), how === 'expired' ? { expiresat } : {});
+    await rig.clock.advance(2050);
+    if (how === 'cancelled') await rig.during(rig.pipelines.cancel('p', { key: 'a/k' }));
+    await rig.publish(['last:a/k']);
+    let commits = 0;
+    rig.znodes.interfere(() => {
+      commits += 1;
+      return 'none';
+    });
+    await rig.clock.advance(4000);
+    assert.equal([done, rig.status[how]], [['first', 'last'], count]);
+    assert.ok(commits < 50, `it took ${commits} commits`);
+  });
+}
+
 t('a pause holds the backlog, and drain waits for all of it that is not parked', async () => {
   const { rig, done } = await start({ onPoison: 'park', limits: { perTenant: { perSecond: 5, burst: 1 } } });
   await rig.publish(['b/k'], { type: 'bad' });
