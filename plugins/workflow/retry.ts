@@ -3,7 +3,7 @@
 import type { LabelSettings, Labels, TimerSetting } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 import { byOrder, type Run, type StoredStep } from './run.ts';
-import { labelOf, type WorkflowRun } from './run-state.ts';
+import { idOf, labelOf, type WorkflowRun } from './run-state.ts';
 import type { Warn } from './scope.ts';
 import { sizeOf } from './values.ts';
 
@@ -49,7 +49,13 @@ export function beginRetry(run: Run, warn: Warn): void {
   const ended = [...run.steps.values()].filter(({ kind, status }) => kind !== 'emit' && status !== 'abandoned');
   const last = ended.sort(byOrder).at(-1);
   if (last !== undefined) run.save(Object.assign(last, { isNew: true }));
-  const failed = ended.find(({ status }) => status === 'failed');
+  const kept = keptFailures(run);
+  const [first] = kept;
+  if (first !== undefined) {
+    const which = `${labelOf(first)} is not retried${kept.size > 1 ? `, nor are ${kept.size - 1} more` : ''}`;
+    warn('kept failure', `${which}: its loop has continued, and reuses names. Put the item in each name`);
+  }
+  const failed = ended.find((record) => record.status === 'failed' && !kept.has(record));
   const reused = failed && [...run.steps.values()].find(({ nth, number }) => nth && number > failed.order);
   if (failed === undefined || reused === undefined) return;
   const risk = 'If run now takes another path, a round of its loop can get the results of another';
@@ -57,10 +63,27 @@ export function beginRetry(run: Run, warn: Warn): void {
   warn('reused name', `${found}. ${risk}: check its steps, and put the item in each name`);
 }
 
+/**
+ * The caught failures that may have made a round of a loop skip a step. Reused names are matched by their count, so that step would
+ * now get the result of a later round, which would then run twice.
+ */
+function keptFailures(run: Run): ReadonlySet<StoredStep> {
+  const kept = new Set<StoredStep>();
+  let lowestNth = Infinity;
+  for (const record of [...run.steps.values()].sort((a, b) => b.number - a.number)) {
+    const { nth = 1 } = record;
+    const before = lowestNth < nth ? run.steps.get(idOf({ ...record, nth: nth - 1 })) : undefined;
+    if (before?.status === 'failed') kept.add(before);
+    lowestNth = Math.min(lowestNth, nth);
+  }
+  return kept;
+}
+
 /** @returns false if the commit is full before all are reset */
 export function resetSteps(run: Run): boolean {
+  const kept = keptFailures(run);
   for (const record of run.steps.values()) {
-    if (record.isReset || (record.status === 'done' && record.undo === undefined)) continue;
+    if (record.isReset || kept.has(record) || (record.status === 'done' && record.undo === undefined)) continue;
     if (run.isFull) return false;
     run.head.bytes = Math.max(0, run.head.bytes - sizeOf(record.result));
     run.save(reset(record));

@@ -359,6 +359,26 @@ for (const isReused of [true, false])
     assert.is(topology.lines.join().includes('put the item in each name'), isReused);
   });
 
+t('retryRun keeps a caught failure if its round would take the results of the next', async () => {
+  let isBroken = true;
+  await open(async ({ step }) => {
+    for (const n of [1, 2, 3, 4]) {
+      try {
+        await step('fetch', () => assert.ok(n % 2 === 1 || !isBroken), { attempts: 1 });
+        await step('mail', () => calls.push(`mail ${n}`));
+      } catch (error) {
+        if (n === 4) throw error;
+      }
+    }
+    return 'sent';
+  });
+  assert.is(await result(), 'failed');
+  isBroken = false;
+  await retryRun(topology, 'flow', 'k');
+  assert.equal([await result(), calls], ['sent', ['mail 1', 'mail 3', 'mail 4']]);
+  assert.match(topology.lines.join(), /"fetch".* is not retried/);
+});
+
 t("a child's failure cancels its sibling, and retryRun continues both", async () => {
   let isBroken = true;
   await open(async ({ key, call, step, sleep }) => {
