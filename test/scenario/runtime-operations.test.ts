@@ -11,8 +11,10 @@ import {
   start,
 } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
+import { defineHandler } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
+import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -24,7 +26,11 @@ function handler({ redriveof, type }: CloudEvent): void {
   if (type === 'bad' && redriveof === undefined) throw new NonRetryableError('no address');
 }
 
-const pipelines = [{ name: 'mail', topic: 'mail', propagator: { use: 'log' }, handler }];
+const keys = defineHandler({ name: 'keys', state: true, create: () => ({ handle() {} }) });
+const pipelines = [
+  { name: 'mail', topic: 'mail', propagator: { use: 'log' }, handler },
+  { name: 'keys', topic: 'keys', handler: keys },
+];
 const ensemble = { inMemory: true, replicas: 1, clientPort: 0 };
 const config: Configuration = { ensemble, pipelines };
 
@@ -67,6 +73,16 @@ for (const [kind, open] of Object.entries(KINDS)) {
     assert.equal(await deadKeys(), ['bob']);
     for (const method of ['statusOf', 'pause', 'resume', 'redrive'] as const)
       assert.instance(await runtime[method]('missing').catch((error: unknown) => error), RangeError);
+  });
+
+  t(`with ${kind}, a wrong argument is refused, and gives no wrong list or count`, async () => {
+    const runtime = await open();
+    opened.push(runtime);
+    await assert.rejects(collect(runtime.entries('keys', 5 as never)), /expected a .*string/);
+    await assert.rejects(collect(runtime.tasks('keys', 5 as never)), /expected a .*string/);
+    await assert.rejects(runtime.countStates('keys', { by: 'status', prefix: null as never }), /expected a string/);
+    const filtered = { by: 'status', where: { plan: 'free' } };
+    await assert.rejects(runtime.countStates('keys', filtered), /cannot filter/);
   });
 }
 

@@ -1,7 +1,7 @@
 /** A key's entries, its own ordered map of JSON values: their types, their limits, and the check of what a result changes. */
 
 import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
-import { isRecord } from '../envelope/envelope.ts';
+import { hasFields } from '../envelope/envelope.ts';
 
 /** Of a value's JSON. It leaves room around a task's result of 4 MiB. */
 export const ENTRY_BYTES_MAX = 4_500_000;
@@ -47,7 +47,7 @@ export function parseEntryChanges(
 ): EntryChanges | undefined {
   if (settings === undefined) return undefined;
   if (settings === null) return { texts: null, bytes: 0 };
-  if (!isRecord(settings) || settings instanceof Map)
+  if (!hasFields(settings))
     throw new TypeError('entries: expected an object with a value or null for each name, or null');
   const given = Object.entries(settings).filter(([, value]) => value !== undefined);
   if (given.length > CHANGES_MAX)

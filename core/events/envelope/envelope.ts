@@ -215,6 +215,11 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
+/** A Map, or a promise whose `await` is missing, would read as empty. */
+export function hasFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  return isRecord(value) && !(value instanceof Map) && typeof value.then !== 'function';
+}
+
 function isText(value: unknown): value is string {
   return typeof value === 'string' && value.length > 0;
 }

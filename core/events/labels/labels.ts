@@ -1,6 +1,6 @@
 /** A key's labels: a few short strings by which keys are listed and counted. They are stored in the key's record. */
 
-import { isRecord } from '../envelope/envelope.ts';
+import { hasFields } from '../envelope/envelope.ts';
 
 export const LABELS_MAX = 8;
 const NAME_CHARS_MAX = 64;
@@ -20,8 +20,7 @@ export type LabelFilter = Readonly<Record<string, string | true>>;
 /** @returns undefined for no labels @throws TypeError or RangeError that names the label */
 export function parseLabels(settings: unknown): Labels | undefined {
   if (settings === null) return undefined;
-  if (!isRecord(settings) || settings instanceof Map)
-    throw new TypeError('labels: expected an object with a string for each name, or null');
+  if (!hasFields(settings)) throw new TypeError('labels: expected an object with a string for each name, or null');
   const given = Object.entries(settings).filter(([, value]) => value !== undefined && value !== null);
   if (given.length > LABELS_MAX) throw new RangeError(`labels: a key may have ${LABELS_MAX}, found ${given.length}`);
   const labels = given.map(([name, value]): [string, string] => {
@@ -37,7 +36,7 @@ export function parseLabels(settings: unknown): Labels | undefined {
 
 /** @throws TypeError */
 export function parseLabelFilter(where: unknown): LabelFilter {
-  const values = isRecord(where) && !(where instanceof Map) ? Object.values(where) : [null];
+  const values = hasFields(where) ? Object.values(where) : [null];
   if (values.length <= LABELS_MAX && values.every((value) => value === true || typeof value === 'string'))
     return where as LabelFilter;
   throw new TypeError(`where: expected up to ${LABELS_MAX} labels, each with a string, or with true for any value`);

@@ -61,7 +61,7 @@ export function taskPageOf(
     const task = taskIn(records.note(ref));
     if (task === null) continue;
     const value = (raw && records.note(valueNameOf(ref))?.text) || '';
-    const chunks = raw ? keptChunks(records, { key, taskId: task.id }, TASK_VALUE_MAX - value.length) : [];
+    const chunks = raw ? keptChunks(records, { key, taskId: task.id }, TASK_VALUE_MAX - Buffer.byteLength(value)) : [];
     entries.push({ ...shown(task, startOf(ref)), ...(raw && { setting: settingOf(task, value, chunks) }) });
     chars += ref.length + task.data.length + value.length + JSON.stringify(chunks).length;
     if (chars > PAGE_CHARS_MAX || entries.length === limit) return { entries, next: ref.slice(from.length) };
@@ -99,6 +99,7 @@ function settingOf(task: StoredTask, value: string, chunks: readonly unknown[]):
     dueMs,
     isAborted,
     isUncertain,
+    origin: { ...task.lineage, order: task.order },
     end: end?.type,
     value: content,
     ...(chunks.length > 0 && { chunks }),

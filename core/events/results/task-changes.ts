@@ -16,7 +16,8 @@ import { losslessJson } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { StandardIssue } from '../../kit/standard-schema.ts';
-import { isRecord } from '../envelope/envelope.ts';
+import { hasFields } from '../envelope/envelope.ts';
+import { importedLineage, ORDER_DIGITS } from '../tasks/lineage.ts';
 import { endText, type NewTask, type PlainError, TASK_VALUE_MAX, type TaskChange } from '../tasks/task-record.ts';
 import { failureOf, NonRetryableError, RETRY_SETTINGS } from './failure.ts';
 
@@ -45,6 +46,7 @@ const SENT_REQUEST = object({
   key: optional(textLike({ expected: 'a key', pattern: /^.{0,4096}$/s })),
   sentMs: number({ min: 0, whole: true, otherwise: 0 }),
 });
+const ORDER = optional(textLike({ expected: "a task's order", pattern: new RegExp(`^[0-9a-z]{${ORDER_DIGITS}}$`) }));
 const PROGRESS = object({
   id: textLike({ expected: "a task's id", pattern: /^[\w-]{1,128}$/ }),
   attempt: number({ min: 1, whole: true, otherwise: 1 }),
@@ -63,7 +65,7 @@ export function taskChangesOf(
   from: 'handler' | 'setState',
   identify: Identify,
 ): readonly TaskChange[] {
-  if (!isRecord(settings))
+  if (!hasFields(settings))
     throw new NonRetryableError('tasks: expected an object with a setting or null for each name');
   const named = Object.entries(settings).filter(([, setting]) => setting !== undefined);
   if (named.length > TASKS_MAX)
@@ -75,13 +77,14 @@ export function taskChangesOf(
       throw new NonRetryableError(`tasks: a name has ${name.length} characters, more than ${NAME_MAX}`);
     const at = `tasks.${name}`;
     if (setting === null) return { name, task: null };
-    if (!isRecord(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
+    if (!hasFields(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     const { progress, ...rest } = setting;
     const parsed = parseSetting(at, from === 'setState' ? rest : setting);
     if (progress === undefined) return { name, task: merged(parsed, identify(name, rest.request)) };
     const sent = rest.request !== undefined && { request: read(SENT_REQUEST, rest.request, `${at}.request`) };
-    const task = { ...parsed, ...sent, ...identify(name, undefined) };
-    return { name, task, imported: parseProgress(`${at}.progress`, progress) };
+    const { origin, ...reached } = propertiesOf(progress);
+    const task = { ...parsed, ...sent, ...identify(name, undefined), ...parseOrigin(`${at}.progress.origin`, origin) };
+    return { name, task, imported: parseProgress(`${at}.progress`, reached) };
   });
 }
 
@@ -101,6 +104,14 @@ function parseSetting(
   const options =
     request === undefined ? read(OPTIONS, { timeoutMs, retry, limiter }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
   return { data: taskValueText(data, `${at}.data`, DATA_MAX), ...options };
+}
+
+/** Null for an earlier export, which has none. */
+function parseOrigin(at: string, origin: unknown): Pick<NewTask, 'lineage' | 'order'> | null {
+  const given = propertiesOf(origin);
+  const order = read(ORDER, given.order, `${at}.order`);
+  if (order === null) return null;
+  return { order, lineage: importedLineage(given, read(ORDER, given.taskorder, `${at}.taskorder`) ?? order) };
 }
 
 function parseProgress(at: string, progress: unknown): NonNullable<TaskChange['imported']> {

@@ -68,3 +68,9 @@ export function checkKeyLength({ length }: string): void {
       `the key is too long: one with state may have ${KEY_CHARS_MAX} characters, and it has ${length}`,
     );
 }
+
+/** Another type would match nothing, which looks like an empty result. @throws TypeError */
+export function checkString(value: unknown, what: 'key' | 'prefix'): void {
+  if (typeof value !== 'string')
+    throw new TypeError(`expected a string as the ${what}, found ${value === null ? 'null' : typeof value}`);
+}

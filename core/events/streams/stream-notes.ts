@@ -90,16 +90,16 @@ export function batchesOf(
   }));
 }
 
-/** The chunks that an open task's next attempt does not write again. Empty if they have more characters than `charsMax`. */
+/** The chunks that an open task's next attempt does not write again. Empty if they have more bytes than `bytesMax`. */
 export function keptChunks(
   records: KeyStore,
   { key, taskId }: Omit<BatchAddress, 'sequence'>,
-  charsMax: number,
+  bytesMax: number,
 ): unknown[] {
   const { first = 0, kept } = spanIn(records.note(spanName('open', key, taskId))) ?? {};
   if (kept === undefined) return [];
   const batches: string[] = [];
-  let [until, chars] = [kept.sequence, 0];
+  let [until, bytes] = [kept.sequence, 0];
   for (const address of batchesOf(records, key, { first, limit: Infinity, reverse: true })) {
     const note = address.taskId === taskId && address.sequence <= until ? records.note(batchName(address)) : null;
     if (note === null) continue;
@@ -107,8 +107,8 @@ export function keptChunks(
     if (type === 'reset') until = JSON.parse(lines)?.sequence ?? 0;
     if (type !== 'data') continue;
     batches.push(lines);
-    chars += lines.length + 1;
-    if (chars >= charsMax) return [];
+    bytes += Buffer.byteLength(lines) + 1;
+    if (bytes >= bytesMax) return [];
   }
   return batches
     .reverse()

@@ -31,6 +31,16 @@ export function lineageOf({ offset, event }: Pick<Delivery, 'offset' | 'event'>,
   return { taskorder: typeof inherited === 'string' ? inherited : order, ...common };
 }
 
+/** @param attributes  from an export. Invalid ones are ignored, as on an event */
+export function importedLineage(attributes: Readonly<Record<string, unknown>>, taskorder: string): Lineage {
+  const priority = priorityIn(attributes.priority) ?? DEFAULT_PRIORITY;
+  return {
+    taskorder,
+    ...withTrace({}, attributes),
+    ...(priority !== DEFAULT_PRIORITY && { priority: String(priority) }),
+  };
+}
+
 export function withoutPriority(lineage: Lineage): Lineage {
   if (lineage.priority === undefined) return lineage;
   const { priority: _, ...rest } = lineage;

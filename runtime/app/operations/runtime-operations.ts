@@ -243,7 +243,11 @@ export abstract class Operations {
    * await idle.countStates('chats', { by: 'status' }); // → { open: 1 }
    * await idle.close();
    */
-  async countStates(pipeline: string, { by, prefix }: CountOptions): Promise<Record<string, number>> {
+  async countStates(pipeline: string, { by, prefix, ...others }: CountOptions): Promise<Record<string, number>> {
+    if ('where' in others && others.where !== undefined)
+      throw new TypeError(
+        'countStates cannot filter with where: count what states lists, or combine the labels into one',
+      );
     return await this.perform('countStates', { pipeline, by, prefix });
   }
 

@@ -53,7 +53,10 @@ export async function redriveLetters(pipeline: string, flags: RedriveFlags): Pro
   const { filter, limit, dryRun, rate: perSecond, to } = flags;
   const params = { pipeline, filter, dryRun, perSecond, limit, to };
   return await printAnswer(flags, { name: 'letters.redrive', params }, ({ examined, matched, redriven, unfit }) => {
-    const unfitText = unfit === 0 ? '' : `, ${unfit} stay because their event or topic no longer exists`;
+    const unfitText =
+      unfit === 0
+        ? ''
+        : `, ${unfit} stay because their event or topic no longer exists, or the target cannot take them`;
     const done = dryRun ? `${matched - unfit} would be redriven` : `${redriven} redriven`;
     return `${examined} examined, ${matched} match, ${done}${unfitText}`;
   });

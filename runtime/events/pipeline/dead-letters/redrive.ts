@@ -61,7 +61,7 @@ export interface RedriveReport {
   readonly redriven: number;
   /**
    * Matching dead letters that cannot be sent, because their event is invalid, no pipeline uses their topic any more, or they are
-   * timers of a handler that no longer has state.
+   * timers of a handler that no longer has state. A task's outcome cannot go to another topic.
    */
   readonly unfit: number;
   /** The first matching dead letters. */

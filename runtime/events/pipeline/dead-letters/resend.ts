@@ -127,8 +127,9 @@ export class Resender {
     return { waiting, published };
   }
 
-  /** A handler that no longer has state or tasks could not take it. */
+  /** A handler that no longer has state or tasks could not take it. Nor could another topic take an outcome: its result is here. */
   #isOrphaned(event: CloudEvent, letter: DeadLetter): boolean {
+    if (taskOfEvent(event) !== null && !this.#discards && (this.#to ?? letter.topic) !== letter.topic) return true;
     const { hasTimers, hasTasks } = this.#intakeFor(letter)?.settings ?? {};
     return (timerIn(event) !== null && hasTimers === false) || (taskOfEvent(event) !== null && hasTasks === false);
   }

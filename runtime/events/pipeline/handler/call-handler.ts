@@ -335,8 +335,9 @@ function applyChange(
 function withoutCallers(checked: CheckedResult, before: string | null): CheckedResult {
   const { result, record: after } = checked;
   if (before === null || after === undefined) return checked;
+  const inTasks = result.tasks?.map(({ task }) => task?.data) ?? [];
   const dropped = repliesToDropped(
-    { before, after: [after, ...(result.entries?.texts?.values() ?? [])].join() },
+    { before, after: [after, ...(result.entries?.texts?.values() ?? []), ...inTasks].join() },
     "setState has removed it from its key's state",
   );
   if (dropped.length === 0) return checked;

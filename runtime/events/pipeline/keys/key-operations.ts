@@ -12,7 +12,7 @@ import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
-import type { CountOptions } from '../../../../core/events/state/state-pages.ts';
+import { type CountOptions, checkString } from '../../../../core/events/state/state-pages.ts';
 import type { StreamItem } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { countStates } from '../labels/count-states.ts';
@@ -46,11 +46,13 @@ export class KeyOperations {
   async countStates(pipeline: string, options: CountOptions): Promise<Record<string, number>> {
     if (typeof options.by !== 'string')
       throw new TypeError("countStates needs the name of a label, such as { by: 'status' }");
+    if (options.prefix !== undefined) checkString(options.prefix, 'prefix');
     return await countStates(this.statesOf(pipeline), options);
   }
 
   /** One page of `Runtime.tasks`. */
   async tasks(pipeline: string, request: TaskPageRequest): Promise<TaskPage> {
+    checkString(request.key, 'key');
     const states = this.statesOf(pipeline);
     const handling = this.#running.named(
       this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline)),
@@ -61,7 +63,7 @@ export class KeyOperations {
 
   /** @internal See `Runtime.stream`. */
   stream(pipeline: string, key: string, after: string | null): Observable<StreamItem> {
-    if (typeof key !== 'string') throw new TypeError(`expected a string as the key, found ${typeof key}`);
+    checkString(key, 'key');
     return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock);
   }
 

@@ -12,7 +12,12 @@ import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import { type KeyRecord, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
-import type { KeyEntry, StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
+import {
+  checkString,
+  type KeyEntry,
+  type StatePage,
+  type StatePageRequest,
+} from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { keyOfStreamRecord } from '../../../../core/events/streams/stream-notes.ts';
 import { Observable } from '../../../kit/rxjs.ts';
@@ -196,6 +201,7 @@ export class KeyStates {
 
   /** One page of a key's committed entries. */
   async entriesOf(key: string, options: EntriesOptions & { readonly limit: number }): Promise<EntryPage<unknown>> {
+    checkString(key, 'key');
     const { entries, next } = await this.query((records) => new StoredEntries(records, key).page(options));
     return { entries: entries.map(({ name, value }) => ({ name, value: JSON.parse(value) })), next };
   }

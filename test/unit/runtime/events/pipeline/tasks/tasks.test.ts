@@ -43,7 +43,9 @@ async function withTasks(
   const send = (key: string, tasks?: TaskSettings, more = {}) =>
     rig.publish([`${rig.published.length}:${key}`], tasks === undefined ? more : { data: tasks, ...more });
   const stateOf = (key: string) => rig.pipelines.keysOf('p').stateOf(key);
-  return { rig, clock: rig.clock, starts, outcomes, send, stateOf };
+  const exported = async (key: string) =>
+    (await rig.pipelines.keys.tasks('p', { key, after: null, limit: 9, raw: true })).entries;
+  return { rig, clock: rig.clock, starts, outcomes, send, stateOf, exported };
 }
 
 const slow: Run = ({ clock, signal }) => clock.wait(1000, signal).then(() => 'done');
@@ -369,15 +371,92 @@ t('onFailure gets the outcome, an export has it, and a discard removes it', asyn
     },
     onFailure: ({ task }) => ({ state: [`lost ${task?.result}`] }),
   };
-  const { rig, send, stateOf, starts } = await withTasks(() => 7, { own, declares: { tasks: true, failures: true } });
-  const listed = async () =>
-    (await rig.pipelines.keys.tasks('p', { key: 'a', after: null, limit: 9, raw: true })).entries;
+  const { rig, send, stateOf, starts, exported } = await withTasks(() => 7, {
+    own,
+    declares: { tasks: true, failures: true },
+  });
   await send('a', { job: {} });
-  const [task] = await listed();
+  const [task] = await exported('a');
   await rig.during(rig.pipelines.setState('p', 'b', { tasks: { job: task?.setting } }));
   await rig.during(rig.pipelines.redrive({ pipeline: 'p', discards: true }));
-  assert.equal([task?.status, await listed(), starts.length], ['dead-letter', [], 1]);
+  assert.equal([task?.status, await exported('a'), starts.length], ['dead-letter', [], 1]);
   assert.equal([await stateOf('a'), await stateOf('b')], [['lost 7'], ['imported 7']]);
+});
+
+t('imported tasks keep their order, priority and trace', async () => {
+  const traceparent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`;
+  const own: TaskHandler<string[]> = { onTask: (_, { event }) => ({ state: [String(event.traceparent)] }) };
+  const options = { own, settings: { priorities: true } };
+  const [from, to] = [await withTasks(slow, options), await withTasks(slow, options)];
+  await from.send('b', { y: {}, x: {} }, { traceparent });
+  await from.send('a', { job: {} });
+  await from.send('c', { job: {} }, { priority: 1 });
+  await to.send('busy', { job: {} });
+  for (const key of 'abc')
+    for (const { name, setting } of await from.exported(key))
+      await to.rig.during(to.rig.pipelines.setState('p', key, { tasks: { [name]: setting } }));
+  await to.clock.advance(5000);
+  assert.equal(to.starts, ['busy/job#1', 'c/job#1', 'b/y#1', 'b/x#1', 'a/job#1']);
+  assert.equal(await to.stateOf('b'), [traceparent]);
+});
+
+t('an export leaves out chunks that take more bytes than an import reads', async () => {
+  const { send, exported } = await withTasks(async (context) => {
+    context.write('語'.repeat(900_000));
+    await context.checkpoint('語'.repeat(900_000));
+    return slow(context);
+  });
+  await send('a', { job: {} });
+  assert.is(Math.floor(Buffer.byteLength(JSON.stringify(await exported('a'))) / 100_000), 27);
+});
+
+t('a redrive to another topic leaves the dead letter of an outcome, which only its key can take', async () => {
+  let isBroken = true;
+  const own: TaskHandler<string[]> = {
+    onTask({ result }) {
+      if (isBroken) throw new NonRetryableError('a bug');
+      return { state: [String(result)] };
+    },
+  };
+  const { rig, send, stateOf } = await withTasks(() => 7, { own, config: { topics: { in: {}, other: {} } } });
+  await send('a', { job: {} });
+  const { redriven, unfit } = await rig.during(rig.pipelines.redrive({ pipeline: 'p', to: 'other' }));
+  isBroken = false;
+  await rig.during(rig.pipelines.redrive({ pipeline: 'p' }));
+  assert.equal([redriven, unfit, await stateOf('a')], [0, 1, ['7']]);
+});
+
+t('a Map or a promise in place of tasks, entries or labels is refused, and not read as empty', async () => {
+  const results = [new Map([['job', {}]]), Promise.resolve({})].flatMap((wrong): object[] => [
+    { tasks: wrong },
+    { tasks: { job: wrong } },
+    { entries: wrong },
+    { labels: wrong },
+  ]);
+  const { rig, send } = await withTasks(slow, {
+    own: { handle: (_, { key }) => results[Number(key)] },
+    declares: { tasks: true, entries: true, labels: true },
+  });
+  for (const key of results.keys()) {
+    await send(String(key));
+    await rig.clock.advance(60_000);
+  }
+  const named = rig.pipelines.deadLetters('p').map(({ cause }) => /([\w.]+): expected/.exec(cause.message)?.[1]);
+  const names = ['tasks', 'tasks.job', 'entries', 'labels'];
+  assert.equal(named, [...names, ...names]);
+});
+
+t('a caller keeps waiting if setState moves its address from the state into a task', async () => {
+  const own: TaskHandler<string[]> = {
+    handle: ({ data }, { key, replyLater }) => (key === 'a' ? { tasks: data } : { state: [String(replyLater())] }),
+    onTask: ({ key, data, result, error }) =>
+      key === 'a' ? { state: [String(error?.code ?? result)] } : { replies: [{ to: String(data), reply: result }] },
+  };
+  const { rig, clock, send, stateOf } = await withTasks(slow, { own });
+  await send('a', { ask: { request: { topic: 'in', event: { type: 'ask', partitionkey: 'b' } } } });
+  await rig.during(rig.pipelines.setState('p', 'b', { state: null, tasks: { job: { data: await stateOf('b') } } }));
+  await clock.advance(2000);
+  assert.equal(await stateOf('a'), ['done']);
 });
 
 t('after a reload, onTask still waits for an aborted call on the main thread', async () => {
