@@ -426,9 +426,10 @@ function showKeys(
   sink: Sink,
   { keyStates, seams }: PipelineServices,
 ): void {
-  const known = keyStates.get(pipeline);
+  // Readers follow a rename. Both names stay until the reload ends, because it may fail.
+  const known = keyStates.get(pipeline) ?? [...keyStates.values()].find((keys) => keys.storedName === storedName);
+  keyStates.set(pipeline, known ?? new KeyStates(storedName, sink.intake.store, handler?.view));
   if (known !== undefined) return known.attach(sink.intake.store, handler?.view);
-  keyStates.set(pipeline, new KeyStates(storedName, sink.intake.store, handler?.view));
   if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
 }
 

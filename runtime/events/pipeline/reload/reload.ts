@@ -82,7 +82,7 @@ export class Reload {
     for (const [name, keys] of services.keyStates) {
       if (named(checked, name)?.handler?.hasState === true) continue;
       services.keyStates.delete(name);
-      keys.close();
+      if (![...services.keyStates.values()].includes(keys)) keys.close();
     }
   }
 

@@ -52,7 +52,7 @@ interface Watcher {
 
 /** The keys of one pipeline. */
 export class KeyStates {
-  readonly #pipeline: string;
+  readonly storedName: string;
   readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
   readonly #ending = sharedAbort();
@@ -62,8 +62,8 @@ export class KeyStates {
   /** Set while it follows what other processes commit. */
   #following: AbortController | null = null;
 
-  constructor(pipeline: string, store: PipelineStore, view?: StateView) {
-    this.#pipeline = pipeline;
+  constructor(storedName: string, store: PipelineStore, view?: StateView) {
+    this.storedName = storedName;
     this.#store = store;
     this.attach(store, view);
   }
@@ -245,7 +245,7 @@ export class KeyStates {
 
   /** Completes the observables. Idempotent. */
   close(): void {
-    this.#ending.abort(new Error(`pipeline ${this.#pipeline} was closed`));
+    this.#ending.abort(new Error(`pipeline ${this.storedName} was closed`));
     this.#stopListening();
     for (const watcher of this.#allWatchers()) watcher.complete();
   }
