@@ -72,6 +72,28 @@ t('a seek clears the backlog, and a rename, a rebuild and dropping the settings 
   }
 });
 
+t('over Kafka, a drain right after the start waits for its partitions', async () => {
+  const ensemble = { clientPort: 0, replicas: 1, inMemory: true };
+  const broker = await start({ config: { ensemble: { ...ensemble, kafkaPort: 0 } }, log: () => {} });
+  const brokers = [`127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`];
+  const runtime = await start({
+    log: () => {},
+    config: {
+      ensemble,
+      propagator: { use: 'kafka', options: { brokers } },
+      pipelines: [{ name: 'p', topic: 'in', handler: { use: () => {}, limits: { perTenant: {} } } }],
+    },
+  });
+  try {
+    await runtime.publish('in', jobs('a', 20));
+    assert.ok(await runtime.pipelines.drain('p', { withinMs: 120_000 }));
+    assert.is((await runtime.statusOf('p')).handled, 20);
+  } finally {
+    await runtime.stop();
+    await broker.stop();
+  }
+});
+
 t(
   'behind four tenants with a backlog of workflows, a fifth starts within one round, and priority 1 at the next free slot',
   async () => {

@@ -229,10 +229,17 @@ export class Pipeline {
     this.resume();
     this.#source?.pause();
     this.#state = 'draining';
-    const inTime = await isBefore(late, this.#sink?.untilIdle() ?? Promise.resolve());
+    const inTime = await isBefore(late, this.#untilDrained());
     // The pipeline may have been paused, resumed or closed meanwhile.
     if (inTime && this.#isDraining) this.#state = 'drained';
     return inTime;
+  }
+
+  /** Until its group has assigned the partitions, it knows of no backlog. */
+  async #untilDrained(): Promise<void> {
+    const sink = this.#sink;
+    await sink?.intake.subscription.joined().catch(() => {}); // `status` has the problem
+    await sink?.untilIdle();
   }
 
   /**
