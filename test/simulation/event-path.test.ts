@@ -94,6 +94,7 @@ class World {
     this.#rig = new PathRig({
       handler: (clock) => this.#handler(clock),
       hasState: true,
+      hasRecords: true,
       declares: { failures: true, entries: true, labels: true },
       settings: { retry, concurrency: 2, ...(seed % 2 === 0 && FAIR) },
       pipeline: { inFlightMax: 8 },

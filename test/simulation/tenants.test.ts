@@ -52,7 +52,7 @@ class World {
     this.#seed = seed;
     this.#chance = seededChance(seed);
     this.#hasTasks = seed % 2 === 0;
-    this.#rig = new PathRig({ handler: (clock) => this.#handler(clock) });
+    this.#rig = new PathRig({ handler: (clock) => this.#handler(clock), hasRecords: true });
   }
 
   async play(): Promise<void> {

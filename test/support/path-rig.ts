@@ -5,7 +5,7 @@
 
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
-import type { Clock, Propagator, TaskHandler } from '../../core/hooks/steps.ts';
+import type { Clock, Propagator, Subscription, TaskHandler } from '../../core/hooks/steps.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
 import { MemoryEventLog } from '../../runtime/app/testing/memory-event-log.ts';
@@ -19,6 +19,8 @@ import { assert } from './suite.ts';
 export interface PathOptions<State> {
   readonly handler: (clock: Clock) => TaskHandler<State>;
   readonly hasState?: boolean;
+  /** Deliveries have `topicId` and `timeMs`, like those of a real log. A backlog stores only such ones in their short form. */
+  readonly hasRecords?: boolean;
   /** What else the handler declares. */
   readonly declares?: {
     readonly tasks?: true;
@@ -145,6 +147,7 @@ export class PathRig<State = unknown> {
     topic.subscribe = (group, from) => {
       const subscription = subscribe(group, from);
       if (group === 'p') this.#subscription = subscription;
+      if (this.options.hasRecords) addRecordFields(subscription);
       return subscription;
     };
     return topic;
@@ -168,4 +171,10 @@ export class PathRig<State = unknown> {
     const { config: loaded, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
     return { config: loaded, directory };
   }
+}
+
+function addRecordFields(subscription: Subscription): void {
+  const pull = subscription.pull.bind(subscription);
+  subscription.pull = async (max) =>
+    (await pull(max))?.map((one) => ({ ...one, topicId: 'rig', timeMs: Date.parse(one.event.time ?? '') })) ?? null;
 }
