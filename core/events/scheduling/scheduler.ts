@@ -503,16 +503,15 @@ export class Scheduler {
 
   /**
    * A shortcut for `onStored` and `FairQueues.unload`, in the usual case of a backlog: the store is about to tell the event's lane.
-   * @returns whether the event has left memory. If so, it was alone in its queue, so the order of the calls does not matter
+   * Only an event that is alone in its queue leaves memory here, so the order of the calls does not matter.
    */
-  leaveToStore(event: PendingEvent, { rank }: StoredEvent): boolean {
+  leaveToStore(event: PendingEvent, { rank }: StoredEvent): void {
     const queue = event.status === 'done' || event.queue === null ? null : queueOf(event);
-    if (queue === null || rank === undefined || this.#fair === null || !isOnlyNew(queue, event)) return false;
+    if (queue === null || rank === undefined || this.#fair === null || !isOnlyNew(queue, event)) return;
     queue.remove(event);
     queue.mayHaveGap = queue.key !== null;
     this.#counts.move(event, 'drop');
     this.#reschedule(queue);
-    return true;
   }
 
   /** The index has the event now, and its offset is committed. */
