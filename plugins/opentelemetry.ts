@@ -6,6 +6,7 @@
  * Each generated event gets a span `send TOPIC`; each handled one gets a span `process TOPIC`, also in the topics to which handlers emit.
  * All of them are one trace. It travels in the event's `traceparent`, so spans of senders and receivers belong to the same trace. Names
  * follow OpenTelemetry's semantic conventions for messaging. The span `process TOPIC` is the active one in `handle` and `onTimer`.
+ * An event that you publish without a `traceparent` gets a span `send TOPIC` too, as a child of your active span.
  */
 
 import type * as Api from '@opentelemetry/api';
@@ -25,6 +26,7 @@ export default definePlugin({
       telemetry = new Telemetry(await loadApi());
     });
     hooks.generated.tap((events, info) => telemetry?.send(events, info) ?? events);
+    hooks.publishing.tap((event, topic) => telemetry?.publish(event, topic) ?? event);
     hooks.handling.tap((events, info) => telemetry?.begin(events, info));
     hooks.handled.tap((events, info) => telemetry?.end(events, info));
     hooks.deadLettered.tap((letter) => telemetry?.fail(letter));
@@ -78,16 +80,21 @@ class Telemetry {
 
   /** @returns the events with their traces */
   send(events: readonly CloudEvent[], { topic }: BatchInfo): readonly CloudEvent[] {
-    const attributes = attributesOf('publish', 'send', topic);
-    this.#sent.add(events.length, attributes);
-    return events.map((event) => {
-      const kind = this.#api.SpanKind.PRODUCER;
-      const options = { kind, attributes: { ...attributes, 'messaging.message.id': event.id } };
-      const span = this.#tracer.startSpan(`send ${topic}`, options, this.#traceOf(event));
-      span.end();
-      const context = span.spanContext();
-      return this.#api.isSpanContextValid(context) ? { ...event, ...traceAttributes(context) } : event;
-    });
+    this.#sent.add(events.length, attributesOf('publish', 'send', topic));
+    return events.map((event) => this.#traced(event, topic, this.#traceOf(event)));
+  }
+
+  /** Without a trace in the event, each of its timers, tasks and emitted events would begin its own. */
+  publish(event: CloudEvent, topic: string): CloudEvent {
+    return event.traceparent === undefined ? this.#traced(event, topic, this.#api.context.active()) : event;
+  }
+
+  #traced(event: CloudEvent, topic: string, parent: Api.Context): CloudEvent {
+    const attributes = { ...attributesOf('publish', 'send', topic), 'messaging.message.id': event.id };
+    const span = this.#tracer.startSpan(`send ${topic}`, { kind: this.#api.SpanKind.PRODUCER, attributes }, parent);
+    span.end();
+    const context = span.spanContext();
+    return this.#api.isSpanContextValid(context) ? { ...event, ...traceAttributes(context) } : event;
   }
 
   begin(events: readonly CloudEvent[], { pipeline, topic }: BatchInfo): void {

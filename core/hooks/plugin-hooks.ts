@@ -61,6 +61,11 @@ export interface PluginHooks {
    * letters.
    */
   readonly generated: Tap<[readonly CloudEvent[], BatchInfo], readonly CloudEvent[]>;
+  /**
+   * Called for each event of `publish` and `request`, in the caller's async context. Sync waterfall, in load order:
+   * return the event, or a copy with more attributes. Throwing rejects the call.
+   */
+  readonly publishing: Tap<[event: CloudEvent, topic: string], CloudEvent>;
   /** Called before each attempt to handle a batch. Sync, in load order, read-only. Errors are reported. */
   readonly handling: Tap<[readonly CloudEvent[], BatchInfo], void>;
   /**
@@ -203,6 +208,7 @@ export class HookTable {
     stop: new AsyncSeriesHook<[LifecycleInfo]>(['info']),
   };
   readonly generated = new SyncWaterfallHook<[readonly CloudEvent[], BatchInfo]>(['events', 'info']);
+  readonly publishing = new SyncWaterfallHook<[CloudEvent, string]>(['event', 'topic']);
   readonly handling = new SyncHook<[readonly CloudEvent[], BatchInfo]>(['events', 'info']);
   readonly handled = new SyncHook<[readonly CloudEvent[], BatchInfo]>(['events', 'info']);
   readonly deadLettered = new SyncHook<[DeadLetter]>(['letter']);
@@ -288,6 +294,11 @@ export class HookTable {
       generated: this.#tap(plugin, 'generated', (fn) =>
         this.generated.tap(plugin, (events, info) =>
           this.#hears(plugin, life) ? attributed(plugin, 'generated', () => fn(events, info)) : events,
+        ),
+      ),
+      publishing: this.#tap(plugin, 'publishing', (fn) =>
+        this.publishing.tap(plugin, (event, topic) =>
+          this.#hears(plugin, life) ? attributed(plugin, 'publishing', () => fn(event, topic)) : event,
         ),
       ),
       handling: this.#batchTap(plugin, life, 'handling'),

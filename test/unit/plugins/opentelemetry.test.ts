@@ -15,6 +15,7 @@ import {
 } from '@opentelemetry/sdk-trace-base';
 import { defineGenerator, defineHandler, type EventInit } from '../../../core/hooks/index.ts';
 import { contextManager } from '../../../plugins/opentelemetry-context.ts';
+import { defineWorkflow, retryRun } from '../../../plugins/workflow/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -152,5 +153,46 @@ for (const threads of [0, 1]) {
     if (threads === 0) assert.ok(processed.every(({ attributes }) => attributes['shop.seen'] === true));
   });
 }
+
+telemetry("a run that your program starts is one trace, through a retry, and continues the caller's", async () => {
+  context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
+  const seen: Record<string, unknown[]> = { published: [], requested: [] };
+  const handler = defineWorkflow({
+    name: 'order',
+    startOn: 'placed',
+    retry: { attempts: 1 },
+    async run(_, { key, step }) {
+      const note = () => seen[key]?.push(trace.getActiveSpan()?.spanContext().traceId);
+      await step('charge', note, { undo: note });
+      await step('ship', () => assert.is(note(), 5));
+    },
+  });
+  const runtime = await start({
+    config: {
+      ensemble: { replicas: 1, clientPort: 0, inMemory: true },
+      plugins: ['threadkeeper/opentelemetry'],
+      propagator: 'log',
+      pipelines: [{ name: 'orders', topic: 'orders', handler }],
+    },
+    log: () => undefined,
+  });
+  const place = (partitionkey: string) => runtime.request('orders', { type: 'placed', partitionkey }).catch(String);
+  const caller = trace.getTracer('shop').startSpan('checkout');
+  try {
+    await runtime.publish('orders', { type: 'placed', partitionkey: 'published' });
+    for (const key of Object.keys(seen)) {
+      await context.with(trace.setSpan(ROOT_CONTEXT, caller), () => place(key));
+      await retryRun(runtime, 'orders', key);
+      await place(key);
+    }
+  } finally {
+    await runtime.close();
+    context.disable();
+  }
+  const [published, requested] = [spans.getFinishedSpans()[0], caller].map((span) =>
+    Array(5).fill(span?.spanContext().traceId),
+  );
+  assert.equal(seen, { published, requested });
+});
 
 telemetry.run();

@@ -167,7 +167,7 @@ export class RunningPipelines {
     const { topics } = this.services;
     const target = topics.named(topic);
     if (!this.admits(topic, 'publish')) this.draining.signal.throwIfAborted();
-    await this.#publish(target, topics.completeAll(events, '/api'));
+    await this.#publish(target, this.#complete(topic, events));
   }
 
   async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
@@ -176,7 +176,7 @@ export class RunningPipelines {
     const { topics, requests } = this.services;
     let sent: readonly CloudEvent[] = [];
     const send = async (request: EventInit): Promise<void> => {
-      sent = topics.completeAll([request], '/api');
+      sent = this.#complete(topic, [request]);
       await this.#publish(topics.named(topic), sent);
     };
     return await requests.ask(event, merged(options, { topic, send, sent: () => sent[0] }));
@@ -195,6 +195,12 @@ export class RunningPipelines {
       if (isKept || pipeline.topic.name !== topic) return true;
       return this.#runningSince(pipeline.name, this.#endingMs).events.length > 0;
     });
+  }
+
+  #complete(topic: string, given: readonly EventInit[]): readonly CloudEvent[] {
+    const { topics, hooks } = this.services;
+    const events = topics.completeAll(given, '/api');
+    return hooks.publishing.isUsed() ? events.map((event) => hooks.publishing.call(event, topic)) : events;
   }
 
   async #publish(topic: Topic, events: readonly CloudEvent[]): Promise<void> {
