@@ -93,6 +93,8 @@ export class SqliteEngine implements Engine {
     this.#nextPath = resolve(directory, NEXT_FILE);
     // The lock lasts as long as the file is attached, and the write-ahead log needs no shared memory.
     this.#database.exec('PRAGMA locking_mode = EXCLUSIVE');
+    // Otherwise a statement copies the pages that it replaces to /var/tmp, which may be read-only, and is no place for state.
+    this.#database.exec('PRAGMA temp_store = MEMORY');
     if (mode === 'write') this.#open();
     else this.#attach(`${pathToFileURL(this.#path).href}?mode=ro&vfs=${NO_LOCKS}`, '');
   }

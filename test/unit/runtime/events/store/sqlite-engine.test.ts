@@ -50,4 +50,19 @@ t("libsql and Node.js's own SQLite continue each other's files, also after an ex
   }
 });
 
+t('a save needs no temporary file', async () => {
+  const place = makeTemporaryDirectory('engine');
+  // Such a file has no name, and stays open.
+  const program = `import(${JSON.stringify(ENGINE)}).then(async ({ SqliteEngine }) => {
+    const openFiles = () => require('node:fs').readdirSync('/dev/fd').length;
+    const engine = new SqliteEngine('.', 'write');
+    const before = openFiles();
+    for (const letter of 'ab')
+      await engine.write(new Map(Array.from({ length: 200 }, (_, id) => [id, letter.repeat(5000)])));
+    console.log(String(openFiles() - before));
+  })`;
+  const running = promisify(execFile)(process.execPath, ['-e', program], { cwd: place.path });
+  assert.is((await running.finally(place.remove)).stdout, '0\n');
+});
+
 t.run();
