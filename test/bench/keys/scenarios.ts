@@ -80,6 +80,7 @@ export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
         largeBytes: 'one workflow of 200 steps with results of 1 KB, MB written',
         ...Object.fromEntries(LENGTHS.map((steps) => [`steps${steps}`, `one workflow of ${count(steps)} steps, ms`])),
       },
+      takesTurns: true,
       run: (side, options, wanted) => withWorkflows(side, options, (start) => longWorkflows(start, options, wanted)),
     },
     {
@@ -201,52 +202,64 @@ async function withWorkflows(
   }
 }
 
+function secondOfShortRuns({ pids, call }: KeysServer): Promise<LoadSample> {
+  return runCallers(
+    { ...MANY_RUNS, seconds: 1 },
+    pids,
+    async () => Number(await call({ key: '', add: 1, steps: 3 })) / 3,
+  );
+}
+
+async function warmUp(server: KeysServer, seconds: number): Promise<void> {
+  for (let runs = 0; runs < WARM_UP_RUNS * seconds; ) runs += (await secondOfShortRuns(server)).perSecond;
+}
+
 /** The sides are close, and a shared machine's speed can halve within seconds. So they alternate every second. */
 async function shortWorkflows(start: () => Promise<KeysServer>, { warmup, seconds }: BenchOptions): Promise<Figures[]> {
   const server = await turns.run(start);
-  let runs = 0;
-  const run = async (): Promise<number> => {
-    runs += 1;
-    return Number(await server.call({ key: '', add: 1, steps: 3 })) / 3;
-  };
-  const turn = () => runCallers({ ...MANY_RUNS, seconds: 1 }, server.pids, run);
-  await turns.run(async () => {
-    while (runs < WARM_UP_RUNS * warmup) await turn();
-  });
+  await turns.run(() => warmUp(server, warmup));
   const samples: LoadSample[] = [];
-  while (samples.length < 3 * seconds) samples.push(await turns.run(turn));
+  while (samples.length < 3 * seconds) samples.push(await turns.run(() => secondOfShortRuns(server)));
   await turns.run(() => server.stop());
   const mean = (figure: keyof LoadSample) => samples.reduce((sum, one) => sum + one[figure], 0) / samples.length;
   return [{ three: mean('perSecond'), threeCpu: mean('cpuMs') }];
 }
 
+/** The sides alternate after each run. */
 async function longWorkflows(
   start: () => Promise<KeysServer>,
   { warmup, seconds }: BenchOptions,
   wanted: ReadonlySet<string>,
 ): Promise<readonly Figures[]> {
-  const server = await start();
-  const run = async (steps: number, more?: Partial<Command>): Promise<number> =>
-    Number(await server.call({ key: '', add: 1, steps, ...more })) / steps;
-  await runCallers({ ...MANY_RUNS, seconds: warmup + seconds }, server.pids, () => run(3));
-  const figures: Record<string, number> = {};
-  const time = async (steps: number, more?: Partial<Command>): Promise<number> => {
-    const beganMs = performance.now();
-    if ((await run(steps, more)) !== 1) throw new Error(`a workflow of ${steps} steps has the wrong result`);
-    return performance.now() - beganMs;
-  };
-  if (wanted.has('large') || wanted.has('largeBytes')) {
-    const settleMs = wanted.has('largeBytes') ? SETTLE_MS : 0;
-    // Otherwise the last writes for the runs above would count.
-    await delay(settleMs);
-    const before = writtenBytes(server.pids);
-    figures.large = await time(200, { padding: 1000 });
-    await delay(settleMs);
-    figures.largeBytes = (writtenBytes(server.pids) - before) / 1e6;
+  const server = await turns.run(start);
+  await turns.run(() => warmUp(server, warmup));
+  const time = (steps: number, more?: Partial<Command>): Promise<number> =>
+    turns.run(async () => {
+      const beganMs = performance.now();
+      const sum = Number(await server.call({ key: '', add: 1, steps, ...more }));
+      if (sum !== steps) throw new Error(`a workflow of ${steps} steps has the wrong result`);
+      return performance.now() - beganMs;
+    });
+  const large = (): Promise<number> => time(200, { padding: 1000 });
+  const samples: Figures[] = [];
+  while (wanted.has('large') && samples.length < 3 * seconds) samples.push({ large: await large() });
+  for (const steps of LENGTHS) if (wanted.has(`steps${steps}`)) samples.push({ [`steps${steps}`]: await time(steps) });
+  if (wanted.has('largeBytes')) samples.push({ largeBytes: (await meanBytes(server, 3 * seconds, large)) / 1e6 });
+  await turns.run(() => server.stop());
+  return samples;
+}
+
+/** One run says little: every few runs, a log reserves 1 MiB, or SQLite copies 4 MB out of its write-ahead log. */
+async function meanBytes({ pids }: KeysServer, count: number, run: () => Promise<unknown>): Promise<number> {
+  // Otherwise the last writes for earlier runs would count.
+  await delay(SETTLE_MS);
+  const before = writtenBytes(pids);
+  let runs = 0;
+  for (; runs < count; runs += 1) {
+    await run();
+    await delay(SETTLE_MS);
   }
-  for (const steps of LENGTHS) if (wanted.has(`steps${steps}`)) figures[`steps${steps}`] = await time(steps);
-  await server.stop();
-  return [figures];
+  return (writtenBytes(pids) - before) / runs;
 }
 
 /** Each run has done a step, and waits for an event with a timeout. */
