@@ -6,6 +6,8 @@
  * callback is called, nothing listens to the other members any more.
  */
 
+import { reportRejection } from './scope.ts';
+
 type Callback<Value, Next> = ((value: Value) => Next | PromiseLike<Next>) | null | undefined;
 
 /** By callback: the promises that share it. */
@@ -31,6 +33,8 @@ export class PromiseUse {
 export class AwaitedPromise<Value> extends Promise<Value> {
   readonly #plain: Promise<Value>;
   readonly #use: PromiseUse;
+  /** It comes from `then` or `finally`, and nothing listens to it. A callback's error is logged nowhere else. */
+  #endsChain = false;
 
   static {
     Object.defineProperty(AwaitedPromise.prototype, 'constructor', {
@@ -38,6 +42,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
         if (#use in this && this.#use !== undefined) {
           this.#use.isAwaited = true;
           this.#use.awaits += 1;
+          this.#endsChain = false;
         }
         return Promise;
       },
@@ -47,7 +52,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
   constructor(plain: Promise<Value>, use: PromiseUse) {
     super((resolve, reject) => void plain.then(resolve, reject));
     // `run` may be suspended before it awaits this.
-    super.then(undefined, () => {});
+    super.then(undefined, (error) => this.#endsChain && reportRejection(error));
     this.#plain = plain;
     this.#use = use;
   }
@@ -59,7 +64,8 @@ export class AwaitedPromise<Value> extends Promise<Value> {
   ): Promise<Next | Caught> {
     const use = this.#use;
     use.isAwaited = true;
-    if (!isBuiltIn(onValue) || !isBuiltIn(onError)) return new AwaitedPromise(this.#plain.then(onValue, onError), use);
+    this.#endsChain = false;
+    if (!isBuiltIn(onValue) || !isBuiltIn(onError)) return this.#derive(this.#plain.then(onValue, onError));
     const [fulfilled, rejected] = [join(onValue, use), join(onError, use)];
     use.joins += 1;
     use.siblings = rejected;
@@ -72,7 +78,14 @@ export class AwaitedPromise<Value> extends Promise<Value> {
 
   override finally(onEnd?: (() => void) | null): Promise<Value> {
     this.#use.isAwaited = true;
-    return new AwaitedPromise(this.#plain.finally(onEnd), this.#use);
+    this.#endsChain = false;
+    return this.#derive(this.#plain.finally(onEnd));
+  }
+
+  #derive<Next>(plain: Promise<Next>): Promise<Next> {
+    const derived = new AwaitedPromise(plain, this.#use);
+    derived.#endsChain = true;
+    return derived;
   }
 }
 

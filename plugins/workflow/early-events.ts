@@ -25,6 +25,7 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
     warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);
   if (!run.early.has(early.number) || (run.early.size <= max.events && run.head.bytes <= max.bytes)) return;
   run.removeEarly(early);
+  turn.cached.replay?.waiting.forget(early);
   // Otherwise each further event of a flood would read the whole run again.
   if (!run.hasChanges && !run.head.stuck && !run.head.undoing) turn.cached.token = run.head.token;
   throw new NonRetryableError(

@@ -15,6 +15,11 @@ export class UsageError extends NonRetryableError {
 /** The workflow may be right, but asks for more than we can do. Its run waits for a redrive, and is not undone. */
 export class UnsupportedError extends UsageError {}
 
+/** Whether JavaScript, or the context, throws such an error for faulty code. */
+export function isBug(error: unknown): boolean {
+  return [TypeError, ReferenceError, SyntaxError, RangeError, UsageError].some((type) => error instanceof type);
+}
+
 export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause'> {
   const { code, cause } = recordOf(error);
   return { error: messageOf(error), code, cause };

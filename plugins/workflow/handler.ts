@@ -68,20 +68,23 @@ export class WorkflowHandler {
     }
     return await this.#turn(call, async (turn) => {
       const { head, nowMs } = turn.run;
-      const storedAtMs = storedAtMsOf(call, nowMs);
       if (head.status === 'not-started') expireEarlyEvents(turn);
-      if (event.type === startOn) return await this.#onStart(turn, event, call, storedAtMs);
+      if (event.type === startOn) {
+        await this.#recordStart(turn, event, call);
+        const isAnswered = hasEnded(head) || (head.stuck?.hasLetter && head.stuck.rejectsCallers);
+        return isAnswered ? turn.answer() : await turn.proceed();
+      }
       const isCancel = event.type === cancelOn && head.status === 'running';
       if (isCancel) turn.abortOnCancel();
       if (isCancel && head.retry === 'requested') delete head.retry;
       if (head.undoing || head.hasReturned) return ignore();
-      if (!isCancel) return await addEarlyEvent(turn, event, storedAtMs);
+      if (!isCancel) return await addEarlyEvent(turn, event, storedAtMsOf(call, nowMs));
       turn.cancel();
       await turn.proceed();
     });
   }
 
-  async #onStart(turn: Turn, event: CloudEvent, call: Call, storedAtMs: number): Promise<void> {
+  async #recordStart(turn: Turn, event: CloudEvent, call: Call): Promise<void> {
     const caller = call.replyLater();
     const { run } = turn;
     const { head } = run;
@@ -93,15 +96,13 @@ export class WorkflowHandler {
       Object.assign(head, { status: 'running', ...idsOfRun(this.#context.pipeline, call), startedAtMs: run.nowMs });
       head.bytes += sizeOf(stored.data);
       run.setStart({ event: stored, output: writeOutput(stored.data, checked.value) });
-      if (takeEarlyCancel(turn, storedAtMs)) turn.cancel();
+      if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel();
     } else if (caller === null) {
       if (event.id !== run.start?.event.id || event.source !== run.start.event.source)
         warn('repeat', `event ${JSON.stringify(event.type)} starts nothing: the key already has a run`);
     } else if (event.workflowcall === 'retry') requestRetry(turn);
     if (caller !== null && head.callers.push(caller) > CALLERS_MAX)
       turn.replies.push({ to: head.callers.shift(), error: 'too many requests wait for this run: send yours again' });
-    if (hasEnded(head) || (head.stuck?.hasLetter && head.stuck.rejectsCallers)) turn.answer();
-    else await turn.proceed();
   }
 
   async onTimer(timer: Timer, call: Call): Promise<TypedResult> {
@@ -169,8 +170,8 @@ export class WorkflowHandler {
 
   /** A turn has failed for good, as when its emit is refused. */
   async onFailure({ task, timer, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
-    if (stateIn(call)?.status !== 'running') return {};
     if ((task ?? timer) === undefined) return await this.#onFailedEvent(call);
+    if (stateIn(call)?.status !== 'running') return {};
     const result = await this.#turn(call, async (turn) => {
       const { run } = turn;
       if (task !== undefined) {
@@ -190,19 +191,23 @@ export class WorkflowHandler {
 
   /**
    * If only its commit was refused, the event is committed alone, and the timer then meets the same failure. As a dead letter, an
-   * approval would miss its deadline, and a cancel would let the run continue.
+   * approval would miss its deadline, a cancel would let the run continue, and a child's start would undo its parent.
    */
   async #onFailedEvent(call: Call): Promise<TypedResult & { handled?: boolean }> {
     const { event } = call;
     // A turn changes the state that it is given.
     const state = copyOf(stateIn(call));
-    if (event.type === this.#workflow.startOn) return {};
+    const isStart = event.type === this.#workflow.startOn;
+    if (isStart ? event.workflowcall === undefined : state?.status !== 'running') return {};
     // If the turn itself throws, as for a schema, the event is at fault.
     if ((await this.handle(event, call).catch(() => null)) === null) return {};
     const keep = async (turn: Turn): Promise<void> => {
       const { head, nowMs } = turn.run;
-      if (head.undoing || head.hasReturned) return;
-      if (event.type === this.#workflow.cancelOn) {
+      if (isStart) {
+        await this.#recordStart(turn, event, call);
+        turn.timers.forget = null;
+      } else if (head.undoing || head.hasReturned) return;
+      else if (event.type === this.#workflow.cancelOn) {
         turn.abortOnCancel();
         turn.cancel();
       } else keepEvent(turn.run, event, storedAtMsOf(call, nowMs));

@@ -9,11 +9,13 @@ import { nextTick } from 'node:process';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
 import { AwaitedPromise, PromiseUse } from './awaited.ts';
 import { type RunContext, StepError, type StepRetry } from './context.ts';
-import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
+import { isBug, messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
+import { OpenWaits } from './open-waits.ts';
 import { faultInName } from './options.ts';
-import type { Run, StoredStep } from './run.ts';
+import { byOrder, type Run, type StoredStep } from './run.ts';
 import { idOf, labelOf, type StepName } from './run-state.ts';
 import { scopes, type Warn } from './scope.ts';
+import { SortedQueue } from './sorted-queue.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from './values.ts';
 
 /** A definition with its defaults and options, and without its types. */
@@ -62,11 +64,19 @@ export abstract class Request implements StepName {
     return this.replay.run.steps.get(this.id);
   }
 
+  /** Its count among the requests with its name. @param before  the latest of those */
+  nthAfter(before: Request | undefined): number | undefined {
+    return before && (before.nth ?? 1) + 1;
+  }
+
   /** Creates its record. @throws UsageError */
   abstract begin(run: Run): unknown;
 
   /** Starts its task, if it needs one. */
   start?(run: Run, record: StoredStep): void;
+
+  /** Asks for its event, if it needs one. */
+  listen?(): void;
 
   /** What `run` gets once it is done. */
   read({ result }: StoredStep): Outcome | Promise<Outcome> {
@@ -89,15 +99,15 @@ export class Replay {
   readonly open = new Set<Request>();
   readonly unrecorded = new Set<Request>();
   readonly unstarted = new Set<Request>();
-  readonly waiting = new Set<Request>();
+  readonly waiting: OpenWaits<Request>;
   /** The request that `run` has last continued from. */
   last: Request | undefined;
   /** See `RunContext.now`. */
   nowMs: number;
   /** Whether an earlier replay has continued from the same point without throwing. */
   isRepeating = false;
-  /** Requests with a place in the order, the next one last. */
-  readonly #ended: { readonly request: Request; readonly order: number }[] = [];
+  /** Requests with a place in the order. */
+  readonly #ended = new SortedQueue<{ readonly request: Request; readonly order: number }>(byOrder);
   /** By the id of the first with its name. */
   readonly #latest = new Map<string, Request>();
   #isRunning = false;
@@ -108,6 +118,7 @@ export class Replay {
   constructor(run: Run, services: RunServices) {
     this.run = run;
     this.services = services;
+    this.waiting = new OpenWaits(run);
     this.nowMs = run.head.startedAtMs ?? 0;
   }
 
@@ -118,9 +129,16 @@ export class Replay {
     );
   }
 
-  /** Whether new code is the cause of what `run` has thrown. */
-  isDeployFault(error: unknown): boolean {
-    return (this.#itemFaults?.has(error) || this.#isBehind) && !(error instanceof StepError);
+  /** Says why new code is the cause of what `run` has thrown, if it is. */
+  deployFault(error: unknown): string | undefined {
+    if (error instanceof StepError) return undefined;
+    if (this.#itemFaults?.has(error) || this.#isBehind) return 'run has failed at a point that it had already passed';
+    // A step in `finally` that delays a bug looks like a renamed step before a deliberate throw. Only the error's class differs.
+    if (!isBug(error)) return undefined;
+    for (const [id, record] of this.run.steps)
+      if ((record.status === 'pending' || record.isNew) && !this.requests.has(id))
+        return `run has failed before it reached ${labelOf(record)} again`;
+    return undefined;
   }
 
   /** `map` rejects only after its running items. By then the replay has left the point at which the first one threw. */
@@ -167,7 +185,7 @@ export class Replay {
     const found = faultInName(request.name) ?? fault ?? (isTwice && !mayOverlap ? twice : null);
     if (found !== null) return this.refuse(new UsageError(`${labelOf(request)} ${found}`));
     this.#latest.set(request.id, request);
-    request.nth = before && (before.nth ?? 1) + 1;
+    request.nth = request.nthAfter(before);
     request.id = idOf(request);
     this.requests.set(request.id, request);
     if (request.kind !== 'emit') this.open.add(request);
@@ -198,20 +216,23 @@ export class Replay {
   update(request: Request): void {
     const { record } = request;
     for (const set of [this.unrecorded, this.unstarted, this.waiting]) set.delete(request);
-    if (record?.keepsOrder || (hasOutcome(record) && this.open.has(request))) this.#enqueue(request, record.order);
+    if (record?.keepsOrder || (hasOutcome(record) && this.open.has(request)))
+      this.#ended.add({ request, order: record.order });
     if (hasOutcome(record)) return;
     if (record?.status !== 'pending' || request.kind === 'emit') this.unrecorded.add(request);
-    else if (request.start === undefined) this.waiting.add(request);
-    else if (record.task === undefined) this.unstarted.add(request);
+    else if (request.start === undefined) {
+      this.waiting.add(request, record.dueAtMs);
+      request.listen?.();
+    } else if (record.task === undefined) this.unstarted.add(request);
   }
 
   /** Settles the request whose record has ended first. @param except  a record to pass over */
   async settleNext(except?: StoredStep): Promise<boolean> {
-    for (let next = this.#ended.at(-1); next !== undefined && this.misuse === null; next = this.#ended.at(-1)) {
+    for (let next = this.#ended.peek(); next !== undefined && this.misuse === null; next = this.#ended.peek()) {
       const { request } = next;
       const { record } = request;
       if (record?.keepsOrder && this.open.has(request)) return false;
-      this.#ended.pop();
+      this.#ended.shift();
       if (record === undefined || !hasOutcome(record) || record === except || !this.open.has(request)) continue;
       const outcome = record.status === 'failed' ? { error: stepErrorOf(record) } : await request.read(record);
       if (this.misuse !== null) return false;
@@ -261,16 +282,6 @@ export class Replay {
     act();
     await new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));
     this.#isRunning = false;
-  }
-
-  #enqueue(request: Request, order: number): void {
-    let [low, high] = [0, this.#ended.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#ended[middle]?.order ?? 0) > order) low = middle + 1;
-      else high = middle;
-    }
-    this.#ended.splice(low, 0, { request, order });
   }
 }
 

@@ -299,7 +299,7 @@ export function taskNameOf({ kind, name, nth, undo }: StoredStep): string {
   return isPlain ? name : `${name}#${undo === undefined ? (kind ?? 'step') : 'undo'}${nth ?? 1}`;
 }
 
-export function byOrder(a: StoredStep, b: StoredStep): number {
+export function byOrder(a: Pick<StoredStep, 'order'>, b: Pick<StoredStep, 'order'>): number {
   return a.order - b.order;
 }
 

@@ -42,9 +42,13 @@ export function catchRejections(): void {
 
 function isOurs(type: string, subject: object, promise: object): boolean {
   if (type === 'rejectionHandled') return reported.has(subject);
-  const scope = type === 'unhandledRejection' ? scopes.getStore() : undefined;
-  if (scope === undefined) return false;
+  if (type !== 'unhandledRejection' || scopes.getStore() === undefined) return false;
   reported.add(promise);
-  scope.warn('rejection', `a promise was rejected, and nothing has awaited it yet: ${messageOf(subject)}`, subject);
+  reportRejection(subject);
   return true;
+}
+
+export function reportRejection(error: unknown): void {
+  const text = `a promise was rejected, and nothing has awaited it yet: ${messageOf(error)}`;
+  scopes.getStore()?.warn('rejection', text, error);
 }

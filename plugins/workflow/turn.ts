@@ -25,7 +25,7 @@ import { idOf, labelOf } from './run-state.ts';
 import { cancelChild } from './send.ts';
 import { undoNext } from './undo.ts';
 import { asStored, check } from './values.ts';
-import { endNextWait } from './waits.ts';
+import { endNextWait, hasFired } from './waits.ts';
 
 /** Of all replies in one commit. */
 const REPLIES_CHARS_MAX = 26_000_000;
@@ -119,7 +119,6 @@ export class Turn {
   async #advance(): Promise<void> {
     const { run } = this;
     const replay = await this.cached.replayed();
-    const isDue = (record: StoredStep) => !run.isUncommitted(record) && this.#hasFired(record.dueAtMs ?? Infinity);
     do {
       while (replay.outcome === null && (await replay.settleNext()));
       if (replay.outcome === null && replay.open.size === 0) {
@@ -128,7 +127,7 @@ export class Turn {
       }
       if (replay.outcome === null && replay.misuse === null) await this.#record(replay, replay.unrecorded);
       if (replay.outcome !== null || replay.misuse !== null) return await this.#conclude(replay);
-    } while (!run.isFull && (await endNextWait(replay, isDue, this.event)));
+    } while (!run.isFull && (await endNextWait(replay, this.timer, this.event)));
     for (const request of replay.unstarted) {
       const { record } = request;
       if (record === undefined || !run.hasRoomForTask) break;
@@ -136,7 +135,7 @@ export class Turn {
       request.start?.(run, record);
       replay.update(request);
     }
-    for (const { record } of replay.waiting) this.#wakeAtMs = Math.min(this.#wakeAtMs, record?.dueAtMs ?? Infinity);
+    this.#wakeAtMs = Math.min(this.#wakeAtMs, replay.waiting.nextDeadlineMs);
     if (run.pending.size > replay.open.size)
       this.#awaited = new Set([...run.pending].filter((record) => replay.requests.has(idOf(record))));
   }
@@ -174,9 +173,9 @@ export class Turn {
     const { outcome } = replay;
     const errorOf = (): unknown => replay.misuse ?? propertiesOf(outcome).error;
     const returned = outcome !== null && 'value' in outcome ? outcome : null;
+    const deployFault = returned === null ? replay.deployFault(errorOf()) : undefined;
+    if (deployFault !== undefined) return this.#getStuck(errorOf(), deployFault);
     if (returned !== null) head.hasReturned = true;
-    else if (replay.isDeployFault(errorOf()))
-      return this.#getStuck(errorOf(), 'run has failed at a point that it had already passed');
     if (!(await this.#emitRest(replay))) return;
     if (returned !== null && replay.misuse === null) return await this.#onReturn(replay, returned.value);
     const error = errorOf();
@@ -204,7 +203,9 @@ export class Turn {
   }
 
   #reportForgotten({ services, unrecorded }: Replay, requests: readonly Request[]): void {
-    const names = requests.filter(({ kind, use }) => kind !== 'waitFor' && !use.hasLost).map(labelOf);
+    // `waitFor(type).then(…)` listens for an event that need not come.
+    const isListener = ({ kind, use }: Request) => kind === 'waitFor' && use.isAwaited && use.awaits === 0;
+    const names = requests.filter((request) => !isListener(request) && !request.use.hasLost).map(labelOf);
     unrecorded.clear();
     if (names.length === 0) return;
     const named =
@@ -286,13 +287,9 @@ export class Turn {
     if (lastAttempt === 0) this.run.abortTask(record);
   }
 
-  #hasFired(atMs: number): boolean {
-    return this.timer !== undefined && (atMs <= this.timer.atMs || atMs === this.timer.data);
-  }
-
   /** For a backoff without a task, as after an upgrade. If it is not due, the run wakes for it. */
   #isDue(atMs: number): boolean {
-    if (atMs <= this.run.nowMs || this.#hasFired(atMs)) return true;
+    if (atMs <= this.run.nowMs || hasFired(this.timer, atMs)) return true;
     this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs);
     return false;
   }

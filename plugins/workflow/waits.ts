@@ -6,13 +6,14 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type CloudEvent, parseTime } from '../../core/hooks/index.ts';
+import { type CloudEvent, parseTime, type Timer } from '../../core/hooks/index.ts';
 import type { WaitOptions } from './context.ts';
 import { messageOf, propertiesOf, UnsupportedError } from './errors.ts';
+import { Mailbox, type Match, sortedFields } from './open-waits.ts';
 import { faultInNumbers, faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredEvent, StoredStep } from './run.ts';
-import { labelOf } from './run-state.ts';
+import { idOf, labelOf } from './run-state.ts';
 import { scopes } from './scope.ts';
 import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts';
 
@@ -67,17 +68,19 @@ export function waitFor(replay: Replay, all: SimilarWaits, type: string, options
   let isUnclear = false;
   for (const earlier of similar) {
     const isOpen = replay.open.has(earlier);
-    if (earlier.use.hasLost && earlier.repeatedAfter !== replay.last && !wait.isInOtherItem(earlier)) {
+    const { lost } = earlier;
+    if (lost !== undefined && earlier.repeatedAfter !== replay.last && !wait.isInOtherItem(earlier)) {
       earlier.repeatedAfter = replay.last;
       // Without deadlines the two are one, so a long loop leaves no waits behind.
       if (isOpen && (earlier.timeoutMs ?? wait.timeoutMs) === undefined) return earlier.promise;
       wait.shared = earlier.shared;
+      wait.repeats = lost;
       similar.delete(earlier);
       isUnclear = false;
       break;
     }
     if (isOpen) isUnclear ||= !wait.isBeside(earlier);
-    else if (earlier.use.isAwaited && !earlier.use.hasLost) similar.delete(earlier);
+    else if (earlier.use.isAwaited && lost === undefined) similar.delete(earlier);
   }
   if (isUnclear) {
     const fix = 'tell them apart with match, or pass waitFor and sleep directly to Promise.race';
@@ -106,22 +109,46 @@ function faultInMatch(match: unknown): string | null {
 
 class Wait extends Request {
   readonly timeoutMs: number | undefined;
-  readonly match: readonly (readonly [string, unknown])[];
-  /** The same for a wait that has lost a race, and those that repeat it. */
-  shared: { taken?: StoredEvent } = {};
+  readonly match: Match;
+  /** The same for a wait that has lost a race, and those that repeat it. It holds the event that one of them has taken. */
+  shared = new Mailbox<Request>();
+  /** The wait that has lost a race, and whose event this one gets. */
+  repeats: Wait | undefined;
   /** The replay's `last` when a wait has last repeated this one. */
   repeatedAfter: Request | undefined | null = null;
   readonly #schema: WaitOptions['schema'];
   readonly #calledAfter = this.replay.last;
   readonly #items = scopes.getStore()?.items;
-  /** No early event with a lower number is for this wait. */
-  #from = 0;
+  /** For all waits of its type: the highest count so far, and the lower ones that no wait has. */
+  #counts = { last: 0, free: new Set<number>() };
 
   constructor(replay: Replay, type: string, { timeoutMs, schema, match = {} }: WaitOptions) {
     super(replay, 'waitFor', type);
     this.timeoutMs = timeoutMs;
-    this.match = Object.entries(copyOf(match)).sort(([a], [b]) => (a < b ? -1 : 1));
+    this.match = sortedFields(copyOf(match));
     this.#schema = schema;
+  }
+
+  /** The lost wait that a repeat of this one stands for. It may still take an event after this one has timed out. */
+  get lost(): Wait | undefined {
+    if (this.use.hasLost) return this;
+    const passesOn = this.repeats?.use.hasLost && !this.replay.open.has(this) && this.record?.result === undefined;
+    return passesOn ? this.repeats : undefined;
+  }
+
+  /** After a deploy or a retry, the record with the next count may hold the event of a wait with another `match`. */
+  override nthAfter(before: Request | undefined): number | undefined {
+    if (before instanceof Wait) this.#counts = before.#counts;
+    const counts = this.#counts;
+    const fits = (nth: number): boolean => {
+      const record = this.replay.run.steps.get(idOf({ kind: 'waitFor', name: this.name, nth }));
+      const data = propertiesOf(propertiesOf(record?.result).data);
+      return this.match.every(([name, value]) => data[name] === undefined || isDeepStrictEqual(data[name], value));
+    };
+    let nth = [...counts.free].find(fits) ?? ++counts.last;
+    for (; !fits(nth); nth = ++counts.last) counts.free.add(nth);
+    counts.free.delete(nth);
+    return nth === 1 ? undefined : nth;
   }
 
   /** Whether the earlier wait is surely still wanted. One inside an async function may have lost a race unnoticed. */
@@ -140,16 +167,10 @@ class Wait extends Request {
     run.begin(this, timeoutMs === undefined ? {} : { dueAtMs: Math.ceil(run.nowMs + Math.max(0, timeoutMs)) });
   }
 
-  /** The oldest event that it can take. */
-  find({ early, head }: Run): StoredEvent | undefined {
-    if (this.shared.taken !== undefined || early.size === 0) return this.shared.taken;
-    for (this.#from ||= early.keys().next().value ?? 0; this.#from <= head.order; this.#from += 1) {
-      const found = early.get(this.#from);
-      if (found?.event.type !== this.name) continue;
-      const data = propertiesOf(found.event.data);
-      if (this.match.every(([name, value]) => isDeepStrictEqual(data[name], value))) return found;
-    }
-    return undefined;
+  override listen(): void {
+    const { waiting } = this.replay;
+    waiting.listen(this.shared, this);
+    waiting.listen(waiting.mailboxFor(this.name, this.match), this);
   }
 
   /** @throws if the schema rejects the event of this turn */
@@ -157,13 +178,19 @@ class Wait extends Request {
     const { event, number, storedAtMs } = found;
     const checked = await check(this.#schema, event.data, `event ${JSON.stringify(event.id)}`);
     run.removeEarly(found);
+    this.replay.waiting.forget(found);
     if ('value' in checked) {
-      this.shared.taken = found;
+      if (this.use.hasLost && this.shared.events.size === 0) this.#reportRival(found);
+      this.#share(found);
       const output = writeOutput(event.data, checked.value);
       return run.end(record, 'done', { result: event, output, arrival: { number, storedAtMs } });
     }
     if (found === current) throw checked.error;
-    if (found === this.shared.taken) this.shared = {};
+    if (this.shared.events.has(found)) {
+      this.shared.waits.delete(this);
+      this.shared = new Mailbox();
+      this.listen();
+    }
     this.replay.services.warn('schema', `${labelOf(this)} drops an early event: ${messageOf(checked.error)}`);
   }
 
@@ -174,39 +201,52 @@ class Wait extends Request {
     const event = result as CloudEvent;
     const data = await replay.accepted(record, this.#schema, event.data, `the event of ${labelOf(this)}`);
     if (output === undefined && !replay.run.isFull) replay.run.save(record);
-    this.shared.taken = { event, atMs, number: 0, storedAtMs: atMs, ...arrival };
+    this.#share({ event, atMs, number: 0, storedAtMs: atMs, ...arrival });
     return { value: data === undefined && event.data === undefined ? { ...event } : { ...event, data } };
+  }
+
+  #share(taken: StoredEvent): void {
+    this.shared.events.clear();
+    this.replay.waiting.deliver(this.shared, taken);
+  }
+
+  /** A lost wait keeps its event for a repeat, so a later wait with another `match` misses it. */
+  #reportRival(taken: StoredEvent): void {
+    const { waiting, services } = this.replay;
+    const wanted = waiting.waitsFor(taken).filter(({ use }) => !use.hasLost);
+    const [rival] = wanted;
+    if (rival === undefined || wanted.some((wait) => this.shared.waits.has(wait))) return;
+    const found = `${labelOf(this)} has lost a race, and still takes an event that ${labelOf(rival)} waits for`;
+    services.warn('lost wait', `${found}: give it a timeoutMs, or tell them apart with match`);
   }
 }
 
 /**
  * Ends the wait that is next, with an event or at its deadline.
- * @param isDue  whether the turn's timer has reached a record's deadline
+ * @param timer  the turn's timer
  * @param current  the turn's event
  * @returns false if no wait can end now
  */
 export async function endNextWait(
   replay: Replay,
-  isDue: (record: StoredStep) => boolean,
+  timer: Timer | undefined,
   current: StoredEvent | undefined,
 ): Promise<boolean> {
   const { run, waiting } = replay;
-  let oldest: { wait: Wait; event: StoredEvent } | undefined;
-  for (const wait of waiting) {
-    if (!(wait instanceof Wait)) continue;
-    const event = wait.find(run);
-    if (event !== undefined && event.number < (oldest?.event.number ?? Infinity)) oldest = { wait, event };
-  }
-  let [expired, expiredMs]: [Request | undefined, number] = [undefined, oldest?.event.storedAtMs ?? Infinity];
-  for (const request of waiting) {
-    const { record } = request;
-    if (record?.dueAtMs !== undefined && record.dueAtMs < expiredMs && (oldest !== undefined || isDue(record)))
-      [expired, expiredMs] = [request, record.dueAtMs];
-  }
+  const oldest = waiting.nextPair();
+  const untilMs =
+    oldest?.event.storedAtMs ?? (timer === undefined ? -1 : Math.max(timer.atMs, Number(timer.data) || 0));
+  const expired = waiting.firstDue(untilMs, ({ record }, atMs) =>
+    oldest === undefined ? record !== undefined && !run.isUncommitted(record) && hasFired(timer, atMs) : atMs < untilMs,
+  );
   const next = expired ?? oldest?.wait;
   if (next?.record === undefined) return false;
   if (expired !== undefined) run.end(next.record, 'done');
-  else await oldest?.wait.take(run, next.record, oldest.event, current);
+  else if (oldest?.wait instanceof Wait) await oldest.wait.take(run, next.record, oldest.event, current);
   if (next.record.status === 'done') replay.update(next);
   return true;
+}
+
+export function hasFired(timer: Timer | undefined, atMs: number): boolean {
+  return timer !== undefined && (atMs <= timer.atMs || atMs === timer.data);
 }

@@ -197,6 +197,81 @@ t("waits for one type each get their own event, which the starting event's schem
   assert.equal((await state()).result, [{ n: 2 }, { n: 1 }, { n: 3 }]);
 });
 
+for (const hours of [2.5, 3.5, 5.5])
+  t(`a lost wait passes its event on through repeats that time out, after ${hours} hours`, async () => {
+    await open(async ({ waitFor, sleep }) => {
+      await Promise.race([waitFor('go'), sleep('pause', HOUR)]);
+      while (!(await waitFor('go', { timeoutMs: HOUR }))) await sleep('pause', HOUR);
+      return (await waitFor('go')).data;
+    });
+    await send('start');
+    await topology.advance(hours * HOUR);
+    for (const n of [1, 2]) await send('go', n);
+    await topology.advance(HOUR);
+    assert.is((await state()).result, 2);
+  });
+
+for (const isRepeat of [true, false])
+  t(`a lost wait that takes the event of ${isRepeat ? 'its repeat is not' : 'another wait is'} reported`, async () => {
+    await open(async ({ waitFor, sleep }) => {
+      const match = { by: 'sales' };
+      await Promise.race([waitFor('go', { match }), sleep('pause', 1)]);
+      await waitFor('go', { timeoutMs: HOUR, ...(isRepeat && { match }) });
+    });
+    await send('start');
+    await topology.advance(1);
+    await send('go', { by: 'sales' });
+    assert.is(/has lost a race.*waitFor "go" \(number 2\)/.test(topology.lines.join()), !isRepeat);
+  });
+
+const approvals =
+  (...roles: string[]): Run =>
+  async ({ waitFor }) => {
+    const given = [];
+    for (const by of roles) given.push((await waitFor<{ by: string }>('go', { match: { by } })).data.by);
+    return given;
+  };
+
+t('a wait that a deploy adds or moves does not get the event of another match', async () => {
+  await open(approvals('sales', 'finance', 'board'));
+  await send('start');
+  for (const by of ['sales', 'finance']) await send('go', { by });
+  code = approvals('legal', 'finance', 'sales', 'board');
+  for (const by of ['board', 'legal']) await send('go', { by });
+  assert.equal((await state()).result, ['legal', 'finance', 'sales', 'board']);
+});
+
+t('a wait keeps its event if a deploy matches on a field that the event lacks', async () => {
+  await open(async ({ waitFor }) => [await waitFor('go'), await waitFor('end')]);
+  await send('start');
+  await send('go', {});
+  code = async (context) => [await approvals('sales')(context), await context.waitFor('end')];
+  await send('end');
+  assert.is((await state()).status, 'done');
+});
+
+t("after retryRun, a round that had skipped its wait does not get another round's approval", async () => {
+  let isBroken = true;
+  await open(async ({ step, waitFor }) => {
+    for (const n of [1, 2]) {
+      try {
+        await step(`quote ${n}`, () => assert.ok(n === 2 || !isBroken), { attempts: 1 });
+        await waitFor('go', { match: { n } });
+        await step(`pay ${n}`, () => calls.push(`pay ${n}`));
+      } catch {}
+    }
+    await step('report', () => assert.ok(!isBroken), { attempts: 1 });
+  });
+  await send('go', { n: 2 });
+  assert.is(await result(), 'failed');
+  isBroken = false;
+  await retryRun(topology, 'flow', 'k');
+  await topology.advance(HOUR);
+  assert.equal(calls, ['pay 2']);
+  await send('go', { n: 1 });
+  assert.equal([(await state()).status, calls], ['done', ['pay 2', 'pay 1']]);
+});
+
 t('a race that a helper hides names match, and undoes nothing', async () => {
   await open(async (context) => {
     await undoable(context, 'a');
@@ -239,6 +314,48 @@ t(
     assert.equal([(await state()).status, await problems()], ['failed', []]);
   },
 );
+
+for (const [what, pause] of [
+  ['a sleep', ({ sleep }) => sleep('pause', HOUR)],
+  ['a step', ({ step }) => step('pause', slow, { timeoutMs: 2 * HOUR })],
+] satisfies [string, Run][])
+  t(`a deploy's bug before ${what} undoes nothing, though finally awaits a step first`, async () => {
+    const parsing =
+      (json: string): Run =>
+      async (context) => {
+        try {
+          return [await undoable(context, 'a'), JSON.parse(json), await pause(context)].length;
+        } finally {
+          await context.step('clean', () => calls.push('clean'));
+        }
+      };
+    await open(parsing('1'));
+    await send('start');
+    code = parsing('bug');
+    await topology.advance(2 * HOUR);
+    await topology.redrive('flow');
+    assert.match((await problems()).join(), /before it reached .* "pause".*SyntaxError/);
+    code = parsing('1');
+    await topology.redrive('flow');
+    assert.equal([await result(), calls], [3, ['a', 'clean']]);
+  });
+
+for (const [renamed, error] of [
+  ['step', new TypeError('bad input')],
+  ['sleep', new Error('declined')],
+] as const)
+  t(`after a renamed ${renamed}, a new ${error.name} undoes the run`, async () => {
+    const names = { step: 'old', sleep: 'old' };
+    await open(async (context) => {
+      await undoable(context, 'a');
+      await context.step(names.step, () => {});
+      await context.sleep(names.sleep, HOUR);
+      throw error;
+    });
+    await send('start');
+    names[renamed] = 'new';
+    assert.equal([await result(), calls], ['failed', ['a', 'undo a']]);
+  });
 
 const mapping =
   (afterPause: () => void): Run =>
@@ -299,6 +416,25 @@ t('an approval still counts if the commit after it is refused, and the fix comes
   topic = 'out';
   await topology.redrive('flow');
   assert.equal([await result(), calls, topology.events('out').length], ['approved', ['a'], 1]);
+});
+
+t("a parent waits for the redrive if its child's first commit is refused", async () => {
+  let topic = 'misspelled';
+  await open(async (context) => {
+    if (context.key === 'k')
+      return [
+        await undoable(context, 'a'),
+        await context.call('child', 'in', { type: 'start', partitionkey: 'child' }),
+      ];
+    context.emit('begun', topic, { type: 'begun' });
+    return 'child';
+  });
+  await send('start');
+  await topology.advance(HOUR);
+  assert.match((await problems()).join(), /misspelled/);
+  topic = 'out';
+  await topology.redrive('flow');
+  assert.equal([await result(), calls, topology.events('out').length], [[1, 'child'], ['a'], 1]);
 });
 
 t("a cancel still counts if a schema refuses its child's cancelWith", async () => {

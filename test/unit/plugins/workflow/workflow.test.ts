@@ -428,6 +428,12 @@ for (const [message, run] of [
   [/step "x" is not awaited: .*put await/, async (c) => void c.step('x', note('x'))],
   [/sleep "x" is not awaited/, async (c) => [void c.sleep('x', HOUR), await c.step('y', () => {})]],
   [/step "x" is not awaited/, async (c) => ['x'].forEach(async (name) => void (await c.step(name, note('x'))))],
+  [/waitFor "x" is not awaited/, async (c) => void c.waitFor('x')],
+  [/waitFor "y" is not awaited/, async (c) => ['y'].forEach(async (y) => [await c.waitFor(y), await undoable(c, y)])],
+  [
+    /nothing has awaited it yet: SyntaxError/,
+    async (c) => [void c.sleep('x', 1).then(() => JSON.parse('bug')), await c.sleep('y', 2)],
+  ],
   [/the result of step "x" has a Buffer/, (c) => c.step('x', () => ({ file: Buffer.from('a') }))],
 ] satisfies [RegExp, Run][]) {
   t(`a run is done, with a warning: ${message.source}`, async () => {
@@ -437,6 +443,18 @@ for (const [message, run] of [
     assert.equal([(await state()).status, calls], ['done', ['a']]);
   });
 }
+
+t('a lost wait, a listener and a handled rejection get no warning', async () => {
+  await open(async ({ waitFor, sleep }) => {
+    const failing = () => sleep('pause', 1).then(() => JSON.parse('bug'));
+    void waitFor('pause').then(note('paused'));
+    for (const _ of [1, 2]) await Promise.race([waitFor('go'), sleep('pause', 1)]);
+    await waitFor('go', { timeoutMs: 1 });
+    await failing().finally(note('ended')).catch(note('caught'));
+    await Promise.allSettled([failing(), (async () => await failing())()]);
+  });
+  assert.equal([await result(), topology.lines], [undefined, []]);
+});
 
 for (const [message, run] of [
   [/the result of run is not JSON \("1" is NaN\)/, async () => Number.NaN],
