@@ -4,7 +4,7 @@
  * All pipelines count towards the total. The first `PIPELINES_MAX` also have a history of their own, of 12 KiB each.
  */
 
-import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { PipelineStatus, TasksStatus } from '../../events/pipeline/status/pipeline-status.ts';
 
 export const SAMPLE_MS = 5000;
 export const SAMPLES_MAX = 720;
@@ -25,7 +25,7 @@ export type FlowSeries = { readonly [Name in Measure]: readonly (number | null)[
 export type FlowCounts = Pick<
   PipelineStatus,
   'name' | 'handled' | 'retried' | 'deadLetters' | 'skipped' | 'calls' | 'callsMs'
-> & { readonly lag: number | null };
+> & { readonly lag: number | null; readonly tasks?: Pick<TasksStatus, 'retried' | 'failed'> };
 
 /** What happened between two samples. */
 interface Change {
@@ -91,11 +91,13 @@ function newRing(): Float32Array {
 
 /** Counters start again if a pipeline is removed and added between two samples. */
 function changeOf(now: FlowCounts, before: FlowCounts | undefined): Change {
-  const since = (name: Exclude<keyof FlowCounts, 'name' | 'lag'>): number =>
+  const since = (name: Exclude<keyof FlowCounts, 'name' | 'lag' | 'tasks'>): number =>
     Math.max(0, now[name] - (before?.[name] ?? 0));
+  const ofTasks = (name: 'retried' | 'failed'): number =>
+    Math.max(0, (now.tasks?.[name] ?? 0) - (before?.tasks?.[name] ?? 0));
   return {
     handled: since('handled'),
-    failed: since('retried') + since('deadLetters') + since('skipped'),
+    failed: since('retried') + since('deadLetters') + since('skipped') + ofTasks('retried') + ofTasks('failed'),
     calls: since('calls'),
     callsMs: since('callsMs'),
     lag: now.lag ?? Number.NaN,

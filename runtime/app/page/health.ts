@@ -57,6 +57,7 @@ export function findingsOfPipeline(facts: PipelineFacts, status: RuntimeStatus):
     ...ofTopic(facts, status),
     ...ofGenerator(facts),
     ...ofEvents(facts),
+    ...ofTasks(facts),
     ...ofKeys(facts, status),
   ];
   return findings.sort((a, b) => Number(b.level === 'bad') - Number(a.level === 'bad'));
@@ -169,6 +170,13 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
     });
   }
   return findings;
+}
+
+/** Events are still handled during an outage, because they only start the tasks. */
+function ofTasks({ tasks, recent, state }: PipelineFacts): readonly Finding[] {
+  if (tasks?.lastRetry === undefined || tasks.waiting === 0 || state !== 'running') return [];
+  const { detail, isUnavailable } = tasks.lastRetry;
+  return isUnavailable || !recent.handled.slice(-2).some(Boolean) ? [warn('Tasks retrying', detail)] : [];
 }
 
 /** The backlog has grown in both halves of the last minute, and is more than a moment's work. */

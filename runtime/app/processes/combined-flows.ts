@@ -76,6 +76,7 @@ export function stallLines(
     const waiting = `${tasks.waiting + tasks.ended} waiting${tasks.reason === null ? '' : `: ${tasks.reason}`}`;
     lines.push(`${name}${where}: tasks: ${tasks.running} running, ${tasks.failed} failed, ${requests}${waiting}`);
   }
+  if (tasks?.lastRetry) lines.push(`${name}${where}: ${tasks.lastRetry.detail}`);
   for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
   if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
   for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);

@@ -114,12 +114,14 @@ function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
 }
 
 function handlerTiles(pipeline: PipelineCard): Tile[] {
-  const { handled, rate, lag, oldestMs, running, slots, retried, deadLetters, skipped, handlerMs, calls } = pipeline;
+  const { handled, rate, lag, oldestMs, running, slots, tasks, deadLetters, skipped, handlerMs, calls } = pipeline;
+  const retried = pipeline.retried + (tasks?.retried ?? 0);
+  const failed = retried + deadLetters + skipped + (tasks?.failed ?? 0);
   return [
     ['Handled', handled.toLocaleString(), `${rateText(rate)} per second`],
     ['Waiting', lag?.toLocaleString() ?? '–', oldestMs === null ? 'events' : `oldest ${durationText(oldestMs)}`],
     ['Running', running.toLocaleString(), `of ${countText(slots, 'slot')}`],
-    ['Failed attempts', (retried + deadLetters + skipped).toLocaleString(), `${retried.toLocaleString()} retried`],
+    ['Failed attempts', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
     ['Per call', durationText(handlerMs), countText(calls, 'call')],
   ];
 }

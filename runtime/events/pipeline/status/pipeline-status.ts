@@ -21,6 +21,8 @@ export interface TasksStatus {
   readonly requests?: number;
   /** Why tasks wait, or why requests cannot get their replies. Otherwise null. */
   readonly reason: string | null;
+  /** The task whose attempt has failed last, until that task ends. `isUnavailable`: it has thrown an `UnavailableError`. */
+  readonly lastRetry?: { readonly detail: string; readonly isUnavailable: boolean };
   /** Outcomes that wait for `onTask`. */
   readonly ended: number;
   /** Since the handler was loaded: attempts that were retried, and tasks that have failed for good. */

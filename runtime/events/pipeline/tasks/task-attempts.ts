@@ -75,6 +75,7 @@ export class TaskAttempts {
   /** By ref: how many of its updates are not committed. */
   readonly #updates = new Map<string, number>();
   #lastCallId = 0;
+  #lastRetried: StoredTask | null = null;
 
   constructor(options: TaskAttemptsOptions) {
     this.#options = options;
@@ -84,6 +85,12 @@ export class TaskAttempts {
 
   get size(): number {
     return this.#byRef.size;
+  }
+
+  get lastRetry() {
+    const task = this.#lastRetried;
+    if (task === null || this.#options.intake.partitionOf(task.home) === null) return null;
+    return { detail: `${describe(task)} is retried: ${task.failure}`, isUnavailable: task.outage !== undefined };
   }
 
   isBusy(ref: string): boolean {
@@ -185,6 +192,8 @@ export class TaskAttempts {
 
   /** Aborts the task's attempt if its committed record says so. */
   onStored(ref: string, task: StoredTask | null): void {
+    if (task?.status === 'ready' && task.failure !== undefined) this.#lastRetried = task;
+    else if (this.#lastRetried?.ref === ref) this.#lastRetried = null;
     const attempt = this.#byRef.get(ref);
     if (attempt === undefined) return;
     if (task?.status !== 'ready') this.#abort(attempt, 'revoked', 'the task has ended elsewhere');

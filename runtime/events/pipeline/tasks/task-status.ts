@@ -45,6 +45,7 @@ export function taskStatusOf(
       ended: ended + outcomes.held,
       ...attempts.counts,
       reason,
+      ...(attempts.lastRetry && { lastRetry: attempts.lastRetry }),
       ...(requests > 0 && { requests }),
     },
   };

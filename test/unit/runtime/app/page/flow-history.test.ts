@@ -28,6 +28,13 @@ history('a sample has the rates and the mean duration since the one before', () 
   assert.equal(flows.series(null, 6000).handled, [11]);
 });
 
+history('failed attempts include those of tasks', () => {
+  const flows = new FlowHistory();
+  flows.add([flow('a', { tasks: { retried: 1, failed: 1 } })], 0);
+  flows.add([flow('a', { tasks: { retried: 9, failed: 3 } })], 5000);
+  assert.equal(flows.series('a', 5000).failed, [2]);
+});
+
 history('it keeps one hour, oldest first', () => {
   const flows = new FlowHistory();
   for (let at = 0; at <= 2000; at += 1) flows.add([flow('a', { lag: at })], at * SAMPLE_MS);

@@ -54,6 +54,16 @@ health('whatever holds events up is a finding, the worst first', () => {
   assert.is(labels({ topic: 'other' }, { damaged }), '');
 });
 
+health("a task's retry is a finding while nothing succeeds, or its target is unavailable", () => {
+  const counts = { running: 0, waiting: 1, ended: 0, retried: 1, failed: 0, reason: null };
+  const labelsAt = (rate: number, isUnavailable: boolean) =>
+    labels({ tasks: { ...counts, lastRetry: { detail: 'down', isUnavailable } }, recent: minute(rate, () => 0) });
+  assert.equal(
+    [labelsAt(0, false), labelsAt(5, false), labelsAt(5, true)],
+    ['warn Tasks retrying', '', 'warn Tasks retrying'],
+  );
+});
+
 health('retries are a finding only while nothing succeeds', () => {
   assert.is(labels({ retrying: 2, recent: minute(0, () => 2) }), 'warn Retrying');
   assert.is(labels({ retrying: 2, recent: minute(5, () => 2) }), '');

@@ -172,15 +172,17 @@ t('id, attempts, backoff and checkpoint survive a restart, and the error keeps i
   assert.match(rig.lines.join('\n'), /task "job" of key "a" has failed in attempt 2/);
 });
 
-t('an unavailable target costs no attempt', async () => {
+t('an unavailable target costs no attempt, and the status has its error meanwhile', async () => {
   let calls = 0;
-  const { clock, send, stateOf } = await withTasks(({ attempt }) => {
+  const { rig, clock, send, stateOf } = await withTasks(({ attempt }) => {
     if (++calls < 8) throw new UnavailableError('down');
     return attempt;
   });
   await send('a', { job: {} });
+  assert.is(rig.status.tasks?.lastRetry?.isUnavailable, true);
+  assert.match(rig.status.tasks?.lastRetry?.detail ?? '', /task "job" of key "a" .*down/);
   await clock.advance(60_000);
-  assert.equal(await stateOf('a'), ['job: 1']);
+  assert.equal([await stateOf('a'), rig.status.tasks?.lastRetry], [['job: 1'], undefined]);
 });
 
 t('concurrency counts keys, each with up to 100 calls', async () => {
