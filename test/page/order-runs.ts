@@ -8,9 +8,9 @@ import { eventually } from '../support/eventually.ts';
 
 const DAY_MS = 86_400_000;
 
-export type Course = 'done' | 'approval' | 'preorder' | 'carrier' | 'refused';
+export type Course = 'done' | 'approval' | 'preorder' | 'carrier' | 'refused' | 'stuck';
 
-/** Orders of the course `carrier` fail until `carrier.isUp`. */
+/** Orders of the course `carrier` fail until `carrier.isUp`. With `stuck`, their undo fails too. */
 export function orderRuns() {
   const carrier = { isUp: false, shipped: [] as string[] };
   const handler = defineWorkflow({
@@ -21,11 +21,17 @@ export function orderRuns() {
     async run({ data }, { key, step, sleep, waitFor }) {
       if (data === 'refused') throw new NonRetryableError('the card was declined');
       await step('invoice', () => 'a long text '.repeat(200));
-      await step('reserve', () => 'shelf 4', { undo: () => undefined });
+      await step('reserve', () => 'shelf 4', {
+        undo() {
+          if (data === 'stuck' && !carrier.isUp) throw new Error('the warehouse is closed');
+        },
+      });
       if (data === 'approval') await waitFor('approved', { timeoutMs: DAY_MS });
       if (data === 'preorder') await sleep('release day', 7 * DAY_MS);
       await step('ship', () => {
-        if (data === 'carrier' && !carrier.isUp) throw new Error('the carrier responded with 502');
+        const cause = Object.assign(new Error('its gateway hung up'), { code: 'ECONNRESET' });
+        if ((data === 'carrier' || data === 'stuck') && !carrier.isUp)
+          throw Object.assign(new Error('the carrier responded with 502', { cause }), { code: 14 });
         carrier.shipped.push(key);
       });
     },
@@ -33,7 +39,7 @@ export function orderRuns() {
   return { carrier, pipeline: { name: 'orders', topic: 'orders', handler } };
 }
 
-/** Resolves once each run has ended, sleeps, or waits for its event. */
+/** Resolves once each run has ended, sleeps, or waits for its event or a redrive. */
 export async function placeOrders(
   runtime: Pick<Runtime, 'publish' | 'states'>,
   orders: Readonly<Record<string, Course>>,
@@ -43,7 +49,7 @@ export async function placeOrders(
   await eventually(async () => {
     const runs = await collect(runtime.states('orders', { raw: true }));
     const settled = runs.filter(
-      ({ labels = {} }) => labels.status !== 'running' || /^(waitFor|sleep)/.test(labels.waitsFor ?? ''),
+      ({ labels = {} }) => labels.status !== 'running' || /^(waitFor|sleep|a redrive)/.test(labels.waitsFor ?? ''),
     );
     return settled.filter(({ key }) => key in orders).length === events.length;
   });

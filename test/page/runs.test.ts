@@ -61,6 +61,8 @@ t("the page's health leads to a failed run, whose timeline has its steps", async
   const changes = page.getByRole('region', { name: 'Timeline' }).locator('.changes li');
   for (const hasText of [/^invoiceDone/, /^shipFailed.*502/, /^reserveUndone/, /Workflow failed/])
     await changes.filter({ hasText }).first().waitFor();
+  const steps = await page.getByRole('list', { name: 'Steps' }).textContent();
+  assert.match(steps ?? '', /502 \(code 14\)Caused by: its gateway hung up \(code ECONNRESET\)/);
   await page.getByText('Labels, state and entries').click();
   await page.getByRole('button', { name: 'start', exact: true }).waitFor();
   await assertAccessible(page);
@@ -68,6 +70,15 @@ t("the page's health leads to a failed run, whose timeline has its steps", async
   await confirm(page, 'Retry');
   await changes.getByText('Workflow done').waitFor();
   await page.getByRole('link', { name: 'Healthy', exact: true }).waitFor();
+});
+
+t('a long key leaves room for its problem', async () => {
+  carrier.isUp = false;
+  await placeOrders(served.runtime, { ['k'.repeat(300)]: 'carrier' });
+  const viewport = { width: 1280, height: 720 };
+  const page = await looking.at(`${served.address}#/pipelines?name=orders&tab=problems`, { viewport });
+  const box = await page.getByRole('cell', { name: 'responded with 502' }).first().boundingBox();
+  assert.ok(box !== null && box.x + box.width <= viewport.width);
 });
 
 t.run();

@@ -43,6 +43,7 @@ t('counts and lists runs, with what they wait for and why they failed', async ()
   assert.match(stdout, /error\neu\/3 +failed .*502\s*$/);
   assert.match(stderr, '--after "eu/3"');
   assert.match(await output('timeline eu/2'), /task invoice .*invoice done.*reserve undo done.*run: failed/s);
+  assert.match(await output('timeline eu/2'), '502, code 14, caused by: its gateway hung up, code ECONNRESET');
 });
 
 t('all failed runs count in the status and the metrics, and those that were not refused need attention', async () => {
@@ -80,6 +81,42 @@ t('retries one run, those of a prefix, and all, also one without labels as data 
   await eventually(async () => (await app.countStates('orders', { by: 'status' })).running === 1);
   assert.equal(await json('runs count orders'), { done: 104, failed: 1, running: 1 });
   assert.is(carrier.shipped.length, 104);
+});
+
+/** Copies a run as data format 6 has stored it. */
+async function copyAsOld(from: string, to: string): Promise<void> {
+  await app.setState('orders', to, { state: await app.stateOf('orders', from) }, { raw: true });
+}
+
+t('retries a run that waits for a redrive, also of data format 6, and leaves no dead letter', async () => {
+  carrier.isUp = false;
+  await placeOrders(app, { 'stuck/new': 'stuck' });
+  await eventually(async () => (await app.deadLetters('orders')).length === 1);
+  await copyAsOld('stuck/new', 'stuck/old');
+  assert.match(await output('runs list orders --prefix stuck/old'), /a redrive .*the warehouse is closed/);
+  carrier.isUp = true;
+  for (const key of ['stuck/new', 'stuck/old']) await output(`runs retry orders --key ${key}`);
+  await eventually(async () => (await json('runs count orders --prefix stuck/')).done === 2);
+  assert.equal(await app.deadLetters('orders'), []);
+});
+
+t('runs of data format 6 say what they wait for, and count in the status after an upgrade', async () => {
+  await copyAsOld('eu/1', 'old/1');
+  await copyAsOld('eu/4', 'old/4');
+  const listed = await output('runs list orders --prefix old/');
+  assert.match(listed, 'waitFor "approved"');
+  const { failedKeys = 0 } = await app.statusOf('orders');
+  assert.match(await output('runs upgrade orders'), 'upgraded 2 runs of orders');
+  assert.is((await app.statusOf('orders')).failedKeys, failedKeys + 1);
+  assert.is(await output('runs list orders --prefix old/'), listed);
+  assert.is((await json('runs upgrade orders')).upgraded, 0);
+});
+
+t('--problems leaves out the runs that have refused their work', async () => {
+  carrier.isUp = false;
+  await placeOrders(app, { 'uk/1': 'carrier', 'uk/2': 'refused' });
+  assert.match(await output('runs list orders --prefix uk/ --problems'), /error\nuk\/1 .*502\s*$/);
+  assert.is((await json('runs retry orders --prefix uk/ --problems')).retried, 1);
 });
 
 t.run();

@@ -272,8 +272,10 @@ function declareRuns(events: Command, run: RunCommand): void {
       .argument('<PIPELINE>', 'name of a pipeline whose handler is a workflow')
       .option('--prefix <P>', 'only runs whose key starts with P');
   const statuses = ['running', 'failed', 'done', 'cancelled', 'not-started'];
+  const problems = 'only runs that need attention: not those in which run itself threw a NonRetryableError';
   ofRuns('list', 'list runs in key order, with what each waits for or why it has failed')
     .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(statuses))
+    .option('--problems', problems)
     .option('--after <K>', 'only keys after K, for the next page')
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
     .addHelpText('after', examples('threadkeeper events runs list orders --status failed'))
@@ -283,12 +285,17 @@ function declareRuns(events: Command, run: RunCommand): void {
     .addOption(
       new Option('--key <K>', 'only this run; it may also be one that waits for a redrive').conflicts([
         'prefix',
+        'problems',
         'all',
       ]),
     )
+    .option('--problems', problems)
     .option('--all', 'all failed runs')
     .addHelpText('after', examples('threadkeeper events runs retry orders --prefix acme/'))
     .action(run(async () => (await import('./events/runs.ts')).retryRuns));
+  ofRuns('upgrade', 'label the runs of data format 6, so that status, the metrics and the web page count them').action(
+    run(async () => (await import('./events/runs.ts')).upgradeRuns),
+  );
 }
 
 function declareDeadLetters(events: Command, run: RunCommand): void {

@@ -3,8 +3,11 @@
  * A workflow is a plugin, so these requests know only what it stores: a run's labels, the head of its state, and the timer `retry`.
  */
 
+import type { Labels } from '../../../core/events/labels/labels.ts';
+import { matches } from '../../../core/events/results/redrive.ts';
+import { TIMER_EVENT } from '../../../core/events/state/key-record.ts';
 import { type KeyEntry, PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
-import { list, optional, text } from '../../../core/kit/fields.ts';
+import { flag, list, optional, text } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
 import { page } from '../operations/table.ts';
@@ -23,6 +26,8 @@ export interface RunRow {
   readonly error: string | null;
   /** It has failed, or waits for a redrive. */
   readonly canRetry: boolean;
+  /** The same, unless `run` itself has thrown a NonRetryableError. */
+  readonly hasProblem: boolean;
 }
 
 export interface RunCounts {
@@ -58,9 +63,9 @@ export const RUN_REQUESTS = {
   ),
   'runs.list': answered(
     'read',
-    { pipeline, status: optional(text()), ...page },
-    async ({ pipeline, status, ...range }, { host }) => {
-      const where = status === null ? {} : { status };
+    { pipeline, status: optional(text()), problems: flag(false), ...page },
+    async ({ pipeline, status, problems, ...range }, { host }) => {
+      const where = { ...(status !== null && { status }), ...(problems && { problem: problems }) };
       const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, where, raw: true });
       return { entries: entries.flatMap((one) => rowOf(one) ?? []), next };
     },
@@ -70,6 +75,13 @@ export const RUN_REQUESTS = {
     if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
     const results = await Promise.all([...new Set(keys)].map((key) => retry(host, pipeline, key)));
     return { retried: results.filter(Boolean).length };
+  }),
+  /** Writes back the runs of data format 6 in one page of keys, so that the workflow labels them. */
+  'runs.upgrade': answered('change', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
+    const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
+    const old = entries.filter((one) => one.labels?.workflow === undefined && rowOf(one) !== null);
+    await Promise.all(old.map((one) => writeBack(host, pipeline, one)));
+    return { entries: old.map(({ key }) => key), next };
   }),
 } satisfies AdminRequestGroup<Runtime>;
 
@@ -84,20 +96,33 @@ async function hasRuns({ pipelines }: Runtime, pipeline: string): Promise<boolea
   return false;
 }
 
-/** The same change as `retryRun` makes. */
+async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEntry): Promise<void> {
+  try {
+    await host.setState(pipeline, key, { state }, { ifState: state });
+  } catch (error) {
+    // A run that has changed meanwhile has its labels, or is gone.
+    if (propertiesOf(error).reason !== 'conflict') throw error;
+  }
+}
+
+/** The same change as `retryRun` makes. That voids a stopped run's dead letter, which must not keep asking for a redrive. */
 async function retry(host: Runtime, pipeline: string, key: string): Promise<boolean> {
   const stored = await storedKeyOf(host, pipeline, key);
   const run = stored && rowOf(stored);
   if (!run?.canRetry) return false;
   const labels = run.status === 'failed' && { labels: { workflow: run.workflow, status: 'running' } };
+  const letters = run.status === 'failed' ? [] : host.pipelines.deadLetters(pipeline);
+  const voided = letters.filter((letter) => matches({ key, type: TIMER_EVENT }, letter));
   await host.setState(pipeline, key, { timers: { retry: { afterMs: 0 } }, ...labels });
+  for (const { event } of voided)
+    await host.pipelines.redrive({ pipeline, filter: { key, id: String(propertiesOf(event).id) }, discards: true });
   return true;
 }
 
-function rowOf({ key, state, labels = {} }: KeyEntry): RunRow | null {
+function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
   const head = propertiesOf(state);
   if (typeof head.workflow !== 'string' || typeof head.status !== 'string' || !Array.isArray(head.callers)) return null;
-  const { status = head.status, waitsFor = null, problem } = labels;
+  const { status = head.status, waitsFor = null, problem } = labels ?? labelsOfOld(head);
   // A retry changes the label before the state.
   const { endedAtMs, error } = status === head.status ? head : propertiesOf(null);
   const message = status === 'running' ? (problem ?? error) : error;
@@ -110,7 +135,21 @@ function rowOf({ key, state, labels = {} }: KeyEntry): RunRow | null {
     waitsFor,
     error: typeof message === 'string' ? message.slice(0, ERROR_CHARS_MAX) : null,
     canRetry: status === 'failed' || problem !== undefined,
+    hasProblem: problem !== undefined,
   };
+}
+
+/** A run of data format 6 has no labels, but its state has its steps. */
+function labelsOfOld({ status, error, steps }: Readonly<Record<string, unknown>>): Labels {
+  if (status === 'failed') return { problem: String(error) };
+  const all = status === 'running' && Array.isArray(steps) ? steps.map(propertiesOf) : [];
+  const open = all.find((step) => ['pending', 'stuck'].includes(String(propertiesOf(step.undo ?? step).status)));
+  if (open === undefined) return {};
+  const waitsFor = `${open.undo ? 'the undo of ' : ''}${open.kind ?? 'step'} ${JSON.stringify(open.name)}`;
+  const undo = propertiesOf(open.undo);
+  return undo.status === 'stuck'
+    ? { waitsFor: 'a redrive', problem: `${waitsFor} failed: ${undo.error}` }
+    : { waitsFor };
 }
 
 function sum(counts: readonly number[]): number {

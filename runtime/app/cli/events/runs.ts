@@ -1,4 +1,4 @@
-/** `threadkeeper events runs`: lists, counts and retries the runs of a workflow. */
+/** `threadkeeper events runs`: lists, counts, retries and upgrades the runs of a workflow. */
 
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
@@ -8,11 +8,12 @@ import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';
 import { printRows } from './state.ts';
 
-const RETRIES_AT_ONCE = 100;
+const CHANGES_AT_ONCE = 100;
 
 interface Selection {
   readonly status?: string;
   readonly prefix?: string | undefined;
+  readonly problems?: true | undefined;
   readonly after?: string;
 }
 
@@ -50,14 +51,22 @@ export async function countRuns(pipeline: string, { clientPort, json, prefix }: 
 
 export async function retryRuns(
   pipeline: string,
-  { clientPort, json, key, prefix, all }: AskFlags & Selection & { readonly key?: string; readonly all?: true },
+  {
+    clientPort,
+    json,
+    key,
+    prefix,
+    problems,
+    all,
+  }: AskFlags & Selection & { readonly key?: string; readonly all?: true },
 ): Promise<number> {
   return await asking(clientPort, async (client) => {
     // An empty prefix is probably a script's unset variable.
-    if (!key && !prefix && !all) throw new UsageError('choose the runs with --key, --prefix or --all');
+    if (!key && !prefix && !all && !(problems && prefix === undefined))
+      throw new UsageError('choose the runs with --problems, --key, --prefix or --all');
     let retried = 0;
     try {
-      for await (const keys of key ? [[key]] : failedKeys(client, pipeline, prefix))
+      for await (const keys of key ? [[key]] : failedKeys(client, pipeline, { prefix, problems }))
         retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
     } catch (error) {
       if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
@@ -70,15 +79,28 @@ export async function retryRuns(
   });
 }
 
-/** In key order, so a run that fails again is not listed twice. */
-async function* failedKeys(
-  client: AdminClient,
+export async function upgradeRuns(
   pipeline: string,
-  prefix: string | undefined,
-): AsyncGenerator<string[]> {
+  { clientPort, json, prefix }: AskFlags & Selection,
+): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const { unlabeled } = await ask(client, 'runs.count', { pipeline });
+    const keys = listPages((page) => ask(client, 'runs.upgrade', { pipeline, ...page, limit: CHANGES_AT_ONCE }), {
+      prefix,
+    });
+    let upgraded = 0;
+    for await (const _ of unlabeled > 0 ? keys : []) upgraded += 1;
+    const text = `upgraded ${upgraded} ${upgraded === 1 ? 'run' : 'runs'} of ${pipeline}`;
+    console.log(json ? JSON.stringify({ pipeline, upgraded }) : text);
+    return ExitCode.ok;
+  });
+}
+
+/** In key order, so a run that fails again is not listed twice. */
+async function* failedKeys(client: AdminClient, pipeline: string, selection: Selection): AsyncGenerator<string[]> {
   const keys: string[] = [];
-  for await (const { key } of runsOf(client, pipeline, { status: 'failed', prefix }))
-    if (keys.push(key) === RETRIES_AT_ONCE) yield keys.splice(0);
+  for await (const { key } of runsOf(client, pipeline, { ...selection, status: 'failed' }))
+    if (keys.push(key) === CHANGES_AT_ONCE) yield keys.splice(0);
   if (keys.length > 0) yield keys;
 }
 
@@ -86,10 +108,10 @@ async function* failedKeys(
 async function* runsOf(
   client: AdminClient,
   pipeline: string,
-  { status, prefix, after }: Selection,
+  { status, problems, prefix, after }: Selection,
 ): AsyncGenerator<RunRow> {
   const { unlabeled } = await ask(client, 'runs.count', { pipeline });
-  const filter = { pipeline, status: unlabeled > 0 ? undefined : status };
+  const filter = { pipeline, ...(unlabeled > 0 ? {} : { status, problems }) };
   for await (const run of listPages((page) => ask(client, 'runs.list', { ...filter, ...page }), { prefix, after }))
-    if (status === undefined || run.status === status) yield run;
+    if ((status === undefined || run.status === status) && (!problems || run.hasProblem)) yield run;
 }

@@ -72,14 +72,21 @@ function describeRun({ entries, labels = {} }: TimelineEntry): string[] {
   const changes = steps.map(({ value, isCut }) => {
     // A large step is cut, but begins with its name and status.
     const start = isCut && /"name":"(?<name>(?:[^"\\]|\\.)*)".*?"status":"(?<status>\w+)"/.exec(String(value))?.groups;
-    const { name = 'a step', status = 'changed', error, undo } = propertiesOf(start ?? value);
+    const { name = 'a step', status = 'changed', error, code, cause, undo } = propertiesOf(start ?? value);
     if (undo !== undefined) return `${name} undo ${propertiesOf(undo).status}`;
-    return `${name} ${status}${status === 'failed' && error !== undefined ? ` (${error})` : ''}`;
+    if (status !== 'failed' || error === undefined) return `${name} ${status}`;
+    return `${name} failed (${describeError({ message: error, code, cause })})`;
   });
   return [
     changes.length === 0 ? '' : `steps: ${shorten(changes.join(', '), CHANGES_SHOWN_MAX)}`,
     `run: ${labels.status}`,
   ];
+}
+
+function describeError(error: unknown): string {
+  const { message, code, cause } = propertiesOf(error);
+  const parts = [message, code !== undefined && `code ${code}`, cause && `caused by: ${describeError(cause)}`];
+  return parts.filter(Boolean).join(', ');
 }
 
 /** A long state begins the same way in every row, so its row shows what has changed. */

@@ -24,6 +24,8 @@ interface Step extends Progress {
   readonly nth?: number;
   readonly startedAtMs: number;
   readonly result?: unknown;
+  readonly code?: unknown;
+  readonly cause?: unknown;
   readonly undo?: Progress;
   readonly isReset?: true;
 }
@@ -179,7 +181,7 @@ function StepRow({ step }: { readonly step: Step }): JSX.Element {
         {status === 'done' && error !== undefined ? (
           <p class="cause warn">Failed at first: {messageOf(error)}</p>
         ) : (
-          <Cause error={error} />
+          <Cause error={error} code={step.code} cause={step.cause} />
         )}
         <Cause error={undo?.error} />
       </div>
@@ -201,6 +203,18 @@ function progressOf({ kind, status, startedAtMs, endedAtMs, dueAtMs, error, resu
   return kind === 'emit' ? 'Emitted' : kind === 'sleep' ? `Slept for ${took}` : `Done in ${took}`;
 }
 
-function Cause({ error }: { readonly error: unknown }): JSX.Element | null {
-  return error === undefined ? null : <p class="cause bad">{messageOf(error)}</p>;
+function Cause({ error, code, cause }: Pick<Step, 'error' | 'code' | 'cause'>): JSX.Element | null {
+  if (error === undefined) return null;
+  return (
+    <div class="cause bad">
+      {linesOf({ message: messageOf(error), code, cause }).map((line, depth) => (
+        <div key={depth}>{depth === 0 ? line : `Caused by: ${line}`}</div>
+      ))}
+    </div>
+  );
+}
+
+function linesOf(error: unknown): readonly string[] {
+  const { code, cause } = fieldsOf(error);
+  return [messageOf(error) + (code === undefined ? '' : ` (code ${code})`), ...(cause ? linesOf(cause) : [])];
 }

@@ -138,8 +138,8 @@ function Counts({ counts: { byStatus, unlabeled }, filter }: { counts: RunCounts
       </ul>
       {unlabeled > 0 && (
         <p class="quiet">
-          Not counted, and listed only under All: {countText(unlabeled, 'run')} from an earlier version.{' '}
-          <code>threadkeeper events runs</code> counts and filters all runs.
+          Not counted, and listed only under All: {countText(unlabeled, 'run')} from an earlier version. To include them
+          here and in the health, run <code>threadkeeper events runs upgrade {filter.pipeline}</code>.
         </p>
       )}
     </>
