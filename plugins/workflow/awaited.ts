@@ -6,6 +6,7 @@
  * callback is called, nothing listens to the other members any more.
  */
 
+import { StepError } from './context.ts';
 import { reportRejection } from './scope.ts';
 
 type Callback<Value, Next> = ((value: Value) => Next | PromiseLike<Next>) | null | undefined;
@@ -52,7 +53,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
   constructor(plain: Promise<Value>, use: PromiseUse) {
     super((resolve, reject) => void plain.then(resolve, reject));
     // `run` may be suspended before it awaits this.
-    super.then(undefined, (error) => this.#endsChain && reportRejection(error));
+    super.then(undefined, (error) => this.#endsChain && !(error instanceof StepError) && reportRejection(error));
     this.#plain = plain;
     this.#use = use;
   }

@@ -155,7 +155,10 @@ function mailboxIn<Wait>({ mailboxes }: Index<Wait>, key: string): Mailbox<Wait>
 }
 
 /** The same for equal values, whatever the order of their fields. */
-function keyIn({ fields }: Index<unknown>, { type, data }: { readonly type: string; readonly data?: unknown }): string {
+export function keyIn(
+  { fields }: { readonly fields: readonly string[] },
+  { type, data }: { readonly type: string; readonly data?: unknown },
+): string {
   return JSON.stringify([type, ...fields.map((name) => ({ is: propertiesOf(data)[name] }))], (_, value: unknown) =>
     typeof value === 'object' && value !== null && !Array.isArray(value)
       ? Object.fromEntries(sortedFields(value))

@@ -202,10 +202,13 @@ export class Turn {
     this.#reportForgotten(replay, [...replay.requests.values()].filter(isForgotten));
   }
 
-  #reportForgotten({ services, unrecorded }: Replay, requests: readonly Request[]): void {
-    // `waitFor(type).then(…)` listens for an event that need not come.
-    const isListener = ({ kind, use }: Request) => kind === 'waitFor' && use.isAwaited && use.awaits === 0;
-    const names = requests.filter((request) => !isListener(request) && !request.use.hasLost).map(labelOf);
+  #reportForgotten(replay: Replay, requests: readonly Request[]): void {
+    const { services, unrecorded } = replay;
+    const wonAt = requests.length === 0 ? 0 : orderOfLastWinner(replay);
+    // `waitFor(type).then(…)` listens for an event that need not come. A wait in `Promise.all` or a helper loses a race unnoticed.
+    const mayStayOpen = ({ kind, use, record }: Request) =>
+      kind === 'waitFor' && use.isAwaited && (use.awaits === 0 || (record !== undefined && record.order < wonAt));
+    const names = requests.filter((request) => !mayStayOpen(request) && !request.use.hasLost).map(labelOf);
     unrecorded.clear();
     if (names.length === 0) return;
     const named =
@@ -293,6 +296,13 @@ export class Turn {
     this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs);
     return false;
   }
+}
+
+/** Of the requests that may have won a race. */
+function orderOfLastWinner({ requests }: Replay): number {
+  let last = 0;
+  for (const { use, record } of requests.values()) if (use.isReceived) last = Math.max(last, record?.order ?? 0);
+  return last;
 }
 
 /** Data format 6 has committed an emit in the turn after its step. */

@@ -5,17 +5,17 @@
  * the runtime puts after the events that were stored before it, or with an event that was stored after it.
  */
 
-import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, parseTime, type Timer } from '../../core/hooks/index.ts';
 import type { WaitOptions } from './context.ts';
-import { messageOf, propertiesOf, UnsupportedError } from './errors.ts';
+import { messageOf, UnsupportedError } from './errors.ts';
 import { Mailbox, type Match, sortedFields } from './open-waits.ts';
 import { faultInNumbers, faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredEvent, StoredStep } from './run.ts';
-import { idOf, labelOf } from './run-state.ts';
+import { labelOf } from './run-state.ts';
 import { scopes } from './scope.ts';
 import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts';
+import { WaitCounts } from './wait-counts.ts';
 
 const OPTIONS = ['timeoutMs', 'schema', 'match'];
 
@@ -119,8 +119,8 @@ class Wait extends Request {
   readonly #schema: WaitOptions['schema'];
   readonly #calledAfter = this.replay.last;
   readonly #items = scopes.getStore()?.items;
-  /** For all waits of its type: the highest count so far, and the lower ones that no wait has. */
-  #counts = { last: 0, free: new Set<number>() };
+  /** The same for all waits of its type. */
+  #counts: WaitCounts | undefined;
 
   constructor(replay: Replay, type: string, { timeoutMs, schema, match = {} }: WaitOptions) {
     super(replay, 'waitFor', type);
@@ -136,18 +136,10 @@ class Wait extends Request {
     return passesOn ? this.repeats : undefined;
   }
 
-  /** After a deploy or a retry, the record with the next count may hold the event of a wait with another `match`. */
   override nthAfter(before: Request | undefined): number | undefined {
     if (before instanceof Wait) this.#counts = before.#counts;
-    const counts = this.#counts;
-    const fits = (nth: number): boolean => {
-      const record = this.replay.run.steps.get(idOf({ kind: 'waitFor', name: this.name, nth }));
-      const data = propertiesOf(propertiesOf(record?.result).data);
-      return this.match.every(([name, value]) => data[name] === undefined || isDeepStrictEqual(data[name], value));
-    };
-    let nth = [...counts.free].find(fits) ?? ++counts.last;
-    for (; !fits(nth); nth = ++counts.last) counts.free.add(nth);
-    counts.free.delete(nth);
+    this.#counts ??= new WaitCounts(this.replay.run, this.name);
+    const nth = this.#counts.take(this.match);
     return nth === 1 ? undefined : nth;
   }
 

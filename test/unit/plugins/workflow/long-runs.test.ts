@@ -224,6 +224,15 @@ for (const isRepeat of [true, false])
     assert.is(/has lost a race.*waitFor "go" \(number 2\)/.test(topology.lines.join()), !isRepeat);
   });
 
+t('waits that lose a race inside Promise.all, map or a helper get no warning', async () => {
+  await open(async ({ waitFor, sleep, map }) => {
+    const all = Promise.all([waitFor('a'), waitFor('b')]);
+    const helper = async (type: string) => (await waitFor(type)).data;
+    await Promise.race([all, map(['c', 'd'], helper), helper('e'), sleep('deadline', 1)]);
+  });
+  assert.equal([await result(), topology.lines], [undefined, []]);
+});
+
 const approvals =
   (...roles: string[]): Run =>
   async ({ waitFor }) => {

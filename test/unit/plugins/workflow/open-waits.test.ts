@@ -1,10 +1,12 @@
 /** The index of open waits gives what comparing each wait with each event gives, at a linear cost. */
 
 import { isDeepStrictEqual } from 'node:util';
+import type { RunContext } from '../../../../plugins/workflow/context.ts';
 import { keepEvent } from '../../../../plugins/workflow/early-events.ts';
 import { propertiesOf } from '../../../../plugins/workflow/errors.ts';
 import { type Match, OpenWaits, sortedFields } from '../../../../plugins/workflow/open-waits.ts';
 import { Run } from '../../../../plugins/workflow/run.ts';
+import { startReplay } from '../../../../plugins/workflow/start-replay.ts';
 import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -70,6 +72,44 @@ t('a thousand waits read each of a thousand events only a few times', () => {
     wait('a', { n: 999 - n });
   }
   for (let n = 0; n < 1000; n += 1) assert.equal(take()?.wait.match, [['n', n]]);
+  assert.ok(reads <= 5000, `${reads} reads`);
+});
+
+/** The counts that waits with these matches get, if earlier waits have taken events with this data. */
+async function countsOf(matches: readonly Record<string, unknown>[], taken: readonly object[]): Promise<number[]> {
+  const run = Run.empty('flow');
+  run.setStart({ event: unchecked({}), output: 'same' });
+  for (const [at, data] of taken.entries())
+    Object.assign(run.begin({ kind: 'waitFor', name: 'a', nth: at + 1 }), { status: 'done', result: { data } });
+  const workflow = { run: (_: unknown, { waitFor }: RunContext) => matches.map((match) => waitFor('a', { match })) };
+  const { requests } = await startReplay(run, unchecked({ workflow }));
+  return Array.from(requests.values(), ({ nth = 1 }) => nth);
+}
+
+t('a replayed wait gets the first free record whose event has no other value', async () => {
+  for (const seed of seedsToPlay(30)) {
+    const random = seededChance(seed);
+    const some = () => Array.from({ length: 20 }, () => ({ ...DATA[Math.floor(random() * DATA.length)] }));
+    const [matches, taken] = [some(), some()];
+    const expected: number[] = [];
+    for (const match of matches) {
+      let nth = 1;
+      while (
+        expected.includes(nth) ||
+        !isDeepStrictEqual({ ...match, ...taken[nth - 1] }, { ...taken[nth - 1], ...match })
+      )
+        nth += 1;
+      expected.push(nth);
+    }
+    assert.equal(await countsOf(matches, taken), expected, `SEED=${seed}`);
+  }
+});
+
+t('a thousand waits whose match has changed read each stored event only a few times', async () => {
+  let reads = 0;
+  const matches = Array.from({ length: 1000 }, (_, n) => ({ n }));
+  const taken = matches.map(({ n }) => Object.defineProperty({}, 'n', { get: () => ++reads && `old ${n}` }));
+  assert.is((await countsOf(matches, taken)).at(-1), 2000);
   assert.ok(reads <= 5000, `${reads} reads`);
 });
 

@@ -434,6 +434,10 @@ for (const [message, run] of [
     /nothing has awaited it yet: SyntaxError/,
     async (c) => [void c.sleep('x', 1).then(() => JSON.parse('bug')), await c.sleep('y', 2)],
   ],
+  [
+    /waitFor "z" is not awaited/,
+    async (c) => [await Promise.race([c.sleep('x', 1)]), void Promise.all([c.waitFor('z')]), await c.sleep('y', 1)],
+  ],
   [/the result of step "x" has a Buffer/, (c) => c.step('x', () => ({ file: Buffer.from('a') }))],
 ] satisfies [RegExp, Run][]) {
   t(`a run is done, with a warning: ${message.source}`, async () => {
@@ -443,6 +447,15 @@ for (const [message, run] of [
     assert.equal([(await state()).status, calls], ['done', ['a']]);
   });
 }
+
+t('a failed step with a then, which run catches later, is logged only as a failed step', async () => {
+  await open(async ({ step, sleep }) => {
+    const parsed = step('x', () => JSON.parse('bug'), { attempts: 1 }).then(String);
+    await sleep('pause', 1);
+    return await parsed.catch(() => 'caught');
+  });
+  assert.equal([await result(), topology.lines.length], ['caught', 1]);
+});
 
 t('a lost wait, a listener and a handled rejection get no warning', async () => {
   await open(async ({ waitFor, sleep }) => {
