@@ -61,6 +61,15 @@ export function messageOf(error: unknown): string {
   return text;
 }
 
+/** For a task's error whose record holds only a text. "fetch failed" alone does not say what to repair. */
+export function messageWithCauses(error: unknown): string {
+  const { code, cause } = propertiesOf(error);
+  const text = messageOf(error);
+  const own =
+    code === undefined || text.toLowerCase().includes(String(code).toLowerCase()) ? text : `${text} (code ${code})`;
+  return messageOf(cause === undefined ? own : `${own}, caused by ${messageWithCauses(cause)}`);
+}
+
 function contentOf(thrown: unknown): string {
   try {
     return typeof thrown === 'object' ? JSON.stringify(thrown) : String(thrown);

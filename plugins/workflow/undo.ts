@@ -2,7 +2,7 @@
 
 import type { EmittedEvent, TaskOutcome } from '../../core/hooks/index.ts';
 import type { CachedRun } from './cache.ts';
-import { messageOf } from './errors.ts';
+import { messageOf, messageWithCauses } from './errors.ts';
 import type { Replay, Request } from './replay.ts';
 import { byOrder, type Run, type StoredStep } from './run.ts';
 import { idOf, labelOf } from './run-state.ts';
@@ -35,7 +35,7 @@ export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boole
 
 export function endUndo(run: Run, record: StoredStep, { result, error, attempt }: TaskOutcome): void {
   record.undo = { status: 'pending', attempts: (record.undo?.attempts ?? 0) + attempt };
-  if (error !== undefined) return failUndo(run, record, messageOf(error));
+  if (error !== undefined) return failUndo(run, record, messageWithCauses(error));
   // `Step.undo` has returned them.
   record.undo.events = result as EmittedEvent[];
   run.save(record);

@@ -233,6 +233,15 @@ t('waits that lose a race inside Promise.all, map or a helper get no warning', a
   assert.equal([await result(), topology.lines], [undefined, []]);
 });
 
+t('a failed undo names its code and its causes', async () => {
+  const cause = Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED' });
+  const undo = () => Promise.reject(Object.assign(new Error('no refund', { cause }), { code: 14 }));
+  await open(async ({ step, waitFor }) => [await step('a', () => {}, { undo, attempts: 1 }), await waitFor('go')]);
+  await send('start');
+  await send('cancel');
+  assert.equal(await problems(), ['the undo of step "a" failed: no refund (code 14), caused by connect ECONNREFUSED']);
+});
+
 const approvals =
   (...roles: string[]): Run =>
   async ({ waitFor }) => {
