@@ -6,7 +6,7 @@
  * Each generated event gets a span `send TOPIC`; each handled one gets a span `process TOPIC`, also in the topics to which handlers emit.
  * All of them are one trace. It travels in the event's `traceparent`, so spans of senders and receivers belong to the same trace. Names
  * follow OpenTelemetry's semantic conventions for messaging. The span `process TOPIC` is the active one in `handle` and `onTimer`.
- * An event that you publish without a `traceparent` gets a span `send TOPIC` too, as a child of your active span.
+ * An event that you publish without a `traceparent` gets a span `send TOPIC` too. With `start`, it is a child of your active span.
  */
 
 import type * as Api from '@opentelemetry/api';

@@ -10,7 +10,7 @@
 
 import { AsyncSeriesHook, HookMap, SyncBailHook, SyncHook, SyncWaterfallHook } from 'tapable';
 import type { DeadLetter } from '../events/contracts.ts';
-import type { CloudEvent } from '../events/envelope/envelope.ts';
+import { type CloudEvent, parseEvent } from '../events/envelope/envelope.ts';
 import { PluginError } from '../kit/errors.ts';
 import type { Operator } from './operator.ts';
 import type { Generator, Handler, HealthReport, Propagator, StepRecipe } from './steps.ts';
@@ -62,8 +62,9 @@ export interface PluginHooks {
    */
   readonly generated: Tap<[readonly CloudEvent[], BatchInfo], readonly CloudEvent[]>;
   /**
-   * Called for each event of `publish` and `request`, in the caller's async context. Sync waterfall, in load order:
-   * return the event, or a copy with more attributes. Throwing rejects the call.
+   * Called for each event that `publish` or `request` sends to a configured topic. It runs in the caller's async context only
+   * with the runtime that `start` returns. Sync waterfall, in load order: return the event, or a copy with more attributes.
+   * Throwing or returning an invalid event rejects the call.
    */
   readonly publishing: Tap<[event: CloudEvent, topic: string], CloudEvent>;
   /** Called before each attempt to handle a batch. Sync, in load order, read-only. Errors are reported. */
@@ -298,7 +299,7 @@ export class HookTable {
       ),
       publishing: this.#tap(plugin, 'publishing', (fn) =>
         this.publishing.tap(plugin, (event, topic) =>
-          this.#hears(plugin, life) ? attributed(plugin, 'publishing', () => fn(event, topic)) : event,
+          this.#hears(plugin, life) ? attributed(plugin, 'publishing', () => parseEvent(fn(event, topic))) : event,
         ),
       ),
       handling: this.#batchTap(plugin, life, 'handling'),

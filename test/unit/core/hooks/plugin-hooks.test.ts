@@ -96,6 +96,15 @@ hooks('generated is a waterfall whose throw is attributed', () => {
   assert.throws(() => all.generated.call([event], BATCH), isFrom('bad', 'generated'));
 });
 
+hooks('a tap of publishing that returns an invalid event or a promise is named', () => {
+  const event = { specversion: '1.0', id: '1', source: '/s', type: 't' } as const;
+  for (const returned of [{ ...event, userId: 7 }, Promise.resolve(event), null]) {
+    const { table: all } = table();
+    all.tapsFor('bad').publishing.tap(() => returned as typeof event);
+    assert.throws(() => all.publishing.call(event, 't'), isFrom('bad', 'publishing'));
+  }
+});
+
 hooks('a throw in an observing hook is reported and goes no further', () => {
   const { table: all, reported } = table();
   all.tapsFor('bad').handled.tap(() => {
