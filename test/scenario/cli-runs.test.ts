@@ -1,5 +1,6 @@
 /** `threadkeeper events runs`, and a run in `events timeline`. */
 
+import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { orderRuns, placeOrders } from '../page/order-runs.ts';
 import { eventually } from '../support/eventually.ts';
@@ -117,6 +118,34 @@ t('--problems leaves out the runs that have refused their work', async () => {
   await placeOrders(app, { 'uk/1': 'carrier', 'uk/2': 'refused' });
   assert.match(await output('runs list orders --prefix uk/ --problems'), /error\nuk\/1 .*502\s*$/);
   assert.is((await json('runs retry orders --prefix uk/ --problems')).retried, 1);
+});
+
+async function placeStuck(...keys: string[]): Promise<void> {
+  carrier.isUp = false;
+  await placeOrders(app, Object.fromEntries(keys.map((key) => [key, 'stuck'] as const)));
+  await eventually(async () => (await app.deadLetters('orders')).length === keys.length);
+  carrier.isUp = true;
+}
+
+t('--problems also retries the runs that wait for a redrive, and discards only their dead letters', async () => {
+  await placeStuck('ch/1', 'ch/2', 'ch/3', 'at/1');
+  assert.is((await json('runs retry orders --prefix ch/ --problems')).retried, 3);
+  await eventually(async () => (await json('runs count orders --prefix ch/')).done === 3);
+  assert.is((await app.deadLetters('orders')).length, 1);
+  await app.redrive('orders');
+  await eventually(async () => (await json('runs count orders --prefix at/')).failed === 1);
+});
+
+t('a retry succeeds during a redrive, although it cannot discard its dead letter', async () => {
+  await placeStuck('fr/1', 'fr/2', 'no/1');
+  const ending = new AbortController();
+  const slow = app.pipelines.redrive({ pipeline: 'orders', perSecond: 0.001, signal: ending.signal }).catch(String);
+  await eventually(async () => (await app.deadLetters('orders')).length === 2);
+  const [letter] = await app.deadLetters('orders');
+  const retry = output(`runs retry orders --key ${propertiesOf(letter?.event).partitionkey}`);
+  assert.match(await retry.finally(() => ending.abort()), 'retried 1 run');
+  assert.is((await app.deadLetters('orders')).length, 2);
+  await slow;
 });
 
 t.run();

@@ -4,7 +4,6 @@
  */
 
 import type { Labels } from '../../../core/events/labels/labels.ts';
-import { matches } from '../../../core/events/results/redrive.ts';
 import { TIMER_EVENT } from '../../../core/events/state/key-record.ts';
 import { type KeyEntry, PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, list, optional, text } from '../../../core/kit/fields.ts';
@@ -73,8 +72,13 @@ export const RUN_REQUESTS = {
   /** Leaves out the keys that have no run to retry. */
   'runs.retry': answered('change', { pipeline, keys: list(text()) }, async ({ pipeline, keys }, { host }) => {
     if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
-    const results = await Promise.all([...new Set(keys)].map((key) => retry(host, pipeline, key)));
-    return { retried: results.filter(Boolean).length };
+    const events = host.pipelines.deadLetters(pipeline).map(({ event }) => propertiesOf(event));
+    const retried = new Set<unknown>();
+    await Promise.all([...new Set(keys)].map(async (key) => (await retry(host, pipeline, key)) && retried.add(key)));
+    // A retry voids a stopped run's dead letter, which must not keep asking for a redrive.
+    const voided = events.filter(({ type, partitionkey }) => type === TIMER_EVENT && retried.has(partitionkey));
+    if (voided.length > 0) await host.pipelines.discardVoidTimers(pipeline, new Set(voided.map(({ id }) => id)));
+    return { retried: retried.size };
   }),
   /** Writes back the runs of data format 6 in one page of keys, so that the workflow labels them. */
   'runs.upgrade': answered('change', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
@@ -105,17 +109,13 @@ async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEnt
   }
 }
 
-/** The same change as `retryRun` makes. That voids a stopped run's dead letter, which must not keep asking for a redrive. */
+/** The same change as `retryRun` makes. */
 async function retry(host: Runtime, pipeline: string, key: string): Promise<boolean> {
   const stored = await storedKeyOf(host, pipeline, key);
   const run = stored && rowOf(stored);
   if (!run?.canRetry) return false;
   const labels = run.status === 'failed' && { labels: { workflow: run.workflow, status: 'running' } };
-  const letters = run.status === 'failed' ? [] : host.pipelines.deadLetters(pipeline);
-  const voided = letters.filter((letter) => matches({ key, type: TIMER_EVENT }, letter));
   await host.setState(pipeline, key, { timers: { retry: { afterMs: 0 } }, ...labels });
-  for (const { event } of voided)
-    await host.pipelines.redrive({ pipeline, filter: { key, id: String(propertiesOf(event).id) }, discards: true });
   return true;
 }
 

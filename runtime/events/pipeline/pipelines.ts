@@ -278,6 +278,11 @@ export class Pipelines {
     return this.#maintenance.redrive(options);
   }
 
+  /** @internal Discards the dead letters of timers that were set again, by their events' ids. Logs a failure, and never rejects. */
+  discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
+    return this.#maintenance.discardVoidTimers(pipeline, ids);
+  }
+
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
   erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
     return this.#maintenance.erase(keys, options);

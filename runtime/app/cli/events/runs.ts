@@ -64,9 +64,10 @@ export async function retryRuns(
     // An empty prefix is probably a script's unset variable.
     if (!key && !prefix && !all && !(problems && prefix === undefined))
       throw new UsageError('choose the runs with --problems, --key, --prefix or --all');
+    const selection = problems ? { prefix, problems } : { prefix, status: 'failed' };
     let retried = 0;
     try {
-      for await (const keys of key ? [[key]] : failedKeys(client, pipeline, { prefix, problems }))
+      for await (const keys of key ? [[key]] : keysOf(client, pipeline, selection))
         retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
     } catch (error) {
       if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
@@ -97,9 +98,9 @@ export async function upgradeRuns(
 }
 
 /** In key order, so a run that fails again is not listed twice. */
-async function* failedKeys(client: AdminClient, pipeline: string, selection: Selection): AsyncGenerator<string[]> {
+async function* keysOf(client: AdminClient, pipeline: string, selection: Selection): AsyncGenerator<string[]> {
   const keys: string[] = [];
-  for await (const { key } of runsOf(client, pipeline, { ...selection, status: 'failed' }))
+  for await (const { key } of runsOf(client, pipeline, selection))
     if (keys.push(key) === CHANGES_AT_ONCE) yield keys.splice(0);
   if (keys.length > 0) yield keys;
 }

@@ -16,6 +16,7 @@ import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import { checkFilter, matches, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
@@ -68,11 +69,17 @@ export interface RedriveReport {
   readonly letters: readonly DeadLetter[];
 }
 
-interface RedriveParts extends ResendParts {
+/** Selections that only the runtime makes. */
+export interface OwnSelection {
+  /** For an erase: only the letters of these keys match, and they are settled without writing anything. */
+  readonly erased?: KeyMatcher;
+  /** Only the letters whose events have these ids match. */
+  readonly ids?: ReadonlySet<unknown>;
+}
+
+interface RedriveParts extends ResendParts, OwnSelection {
   readonly formerNames: readonly string[];
   readonly letters: DeadLetters;
-  /** For an erase: only the letters of these keys match, and they are settled without writing anything. */
-  readonly erased?: KeyMatcher | undefined;
   /** Creates the writer for transactions that settle the subscription's deliveries. */
   readonly writer: (subscription: CompleteSubscription | null) => TransactionWriter;
 }
@@ -182,6 +189,7 @@ class Redrive {
       this.#counts.examined += 1;
       if (one === null || !names.includes(one.letter.pipeline) || !matches(filter, one.letter)) continue;
       if (this.#parts.erased?.has(one.delivery?.key ?? null) === false) continue;
+      if (this.#parts.ids?.has(propertiesOf(one.letter.event).id) === false) continue;
       this.#counts.matched += 1;
       if (this.#shown.length < this.#shownMax) this.#shown.push(one.letter);
       const isFit = this.#resender.canSend(one.letter);

@@ -4,12 +4,13 @@ import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
+import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { Config } from '../config/pipeline-config.ts';
 import { DEAD_LETTERS_MAX } from '../dead-letters/dead-letters.ts';
-import { type RedriveOptions, type RedriveReport, redrive } from '../dead-letters/redrive.ts';
+import { type OwnSelection, type RedriveOptions, type RedriveReport, redrive } from '../dead-letters/redrive.ts';
 import { DRAIN_TIMEOUT_MS, type Lifecycle } from '../lifecycle/lifecycle.ts';
 import { logsFor, writerOf } from '../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../lifecycle/pipeline.ts';
@@ -85,11 +86,19 @@ export class Maintenance {
     await this.#recalling;
   }
 
-  async redrive(options: RedriveOptions): Promise<RedriveReport> {
+  async redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
     const { name } = this.#running.named(options.pipeline);
     await this.#recalling;
     if (options.dryRun !== true) this.#running.lock.checkNotHeld();
-    return await this.#running.lock.redrive(name, () => this.#redrive(options));
+    return await this.#running.lock.redrive(name, () => this.#redrive(options, selection));
+  }
+
+  async discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
+    await this.redrive({ pipeline, filter: { type: TIMER_EVENT }, discards: true }, { ids }).catch((error: unknown) =>
+      this.#running.services.seams.log.warn(
+        `${pipeline}: outdated dead letters stay until you discard them: ${String(error)}`,
+      ),
+    );
   }
 
   /** Brings the dead letters that earlier runs left in the pipeline's own topic back into memory. */
@@ -104,7 +113,7 @@ export class Maintenance {
     }
   }
 
-  async #redrive(options: RedriveOptions, erased?: KeyMatcher): Promise<RedriveReport> {
+  async #redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
     const { letters, name, intake } = this.#running.named(options.pipeline);
     const services = logsFor(name, this.#running.services);
     const { storedName, formerNames } = this.#running.configOf(name);
@@ -113,7 +122,7 @@ export class Maintenance {
     return await redrive(options, {
       storedName,
       formerNames,
-      erased,
+      ...selection,
       intake,
       letters,
       topics,
@@ -143,7 +152,8 @@ export class Maintenance {
   }
 
   #erasePlace(local: LocalTopics) {
-    const discardLetters = (pipeline: string, keys: KeyMatcher) => this.#redrive({ pipeline, discards: true }, keys);
+    const discardLetters = (pipeline: string, erased: KeyMatcher) =>
+      this.#redrive({ pipeline, discards: true }, { erased });
     const { config, checked, byName: running, services } = this.#running;
     return { local, config, checked: checked.pipelines, running, services, discardLetters };
   }
