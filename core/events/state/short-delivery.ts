@@ -26,10 +26,7 @@ export function shortDeliveryOf(delivery: Delivery): ShortDelivery | null {
   const { id, source, time, type, partitionkey } = event;
   if (key !== partitionkey || offset < 0 || topicId === undefined || timeMs === undefined || time === undefined)
     return null;
-  for (const name in delivery) {
-    if (name === 'topic' || name === 'partition' || name === 'offset' || name === 'key' || name === 'event') continue;
-    if (name !== 'timeMs' && name !== 'assignment' && name !== 'topicId') return null;
-  }
+  if ('replyId' in delivery || !hasUsualFields(delivery)) return null;
   let rest: Record<string, unknown> | null = null;
   for (const name in event) {
     if (name === 'id' || name === 'source' || name === 'time' || name === 'type' || name === 'partitionkey') continue;
@@ -38,6 +35,15 @@ export function shortDeliveryOf(delivery: Delivery): ShortDelivery | null {
     rest[name] = event[name];
   }
   return [key, offset, partition, topic, topicId, timeMs, id, source, time, type, rest];
+}
+
+/** Whether it has only the fields of a plain event or request. Each compact form must hold or refuse all of them. */
+export function hasUsualFields(delivery: Delivery): boolean {
+  for (const name in delivery) {
+    if (name === 'topic' || name === 'partition' || name === 'offset' || name === 'key' || name === 'event') continue;
+    if (name !== 'timeMs' && name !== 'assignment' && name !== 'topicId' && name !== 'replyId') return false;
+  }
+  return true;
 }
 
 export function isShort(stored: Delivery | ShortDelivery): stored is ShortDelivery {

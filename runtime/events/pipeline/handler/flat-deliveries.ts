@@ -2,6 +2,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { hasUsualFields } from '../../../../core/events/state/short-delivery.ts';
 
 export interface FlatDeliveries {
   readonly topic: string;
@@ -27,7 +28,7 @@ export function flatten(deliveries: readonly Delivery[]): FlatDeliveries | null 
   const keys: (string | null)[] = [];
   const numbers = new Float64Array(NUMBERS * deliveries.length);
   for (const delivery of deliveries) {
-    if (delivery.topic !== topic || delivery.topicId !== topicId || !isUsual(delivery)) return null;
+    if (delivery.topic !== topic || delivery.topicId !== topicId || !hasUsualFields(delivery)) return null;
     const at = NUMBERS * events.length;
     numbers[at] = delivery.partition;
     numbers[at + 1] = delivery.offset;
@@ -64,12 +65,4 @@ export function unflatten({ topic, topicId, events, keys, replyIds, numbers }: F
     if (replyId !== undefined) delivery.replyId = replyId;
     return delivery;
   });
-}
-
-function isUsual(delivery: Delivery): boolean {
-  for (const name in delivery) {
-    if (name === 'topic' || name === 'partition' || name === 'offset' || name === 'key' || name === 'event') continue;
-    if (name !== 'timeMs' && name !== 'assignment' && name !== 'topicId' && name !== 'replyId') return false;
-  }
-  return true;
 }
