@@ -284,6 +284,14 @@ t('an erase aborts the tasks of its key, and nothing that they write brings it b
   assert.equal([late, outcomes.map(({ key }) => key)], [[true, 'refused', false, undefined], ['b']]);
 });
 
+t('an erased key leaves the status, also if its task was retried last', async () => {
+  const { rig, send } = await withTasks(() => Promise.reject(new UnavailableError('down')));
+  await send('secret', { job: {} });
+  assert.match(JSON.stringify(rig.status), 'secret');
+  await rig.during(rig.pipelines.erase(['secret']), () => false);
+  assert.not.match(JSON.stringify(rig.status), 'secret');
+});
+
 t('a stop, a reload and a rebalance interrupt a task without costing an attempt', async () => {
   const { rig, clock, send, stateOf, starts } = await withTasks(slow, { settings: { stopTimeoutMs: 1 } });
   await send('a', { job: { retry: { attempts: 1 } } });
