@@ -100,7 +100,7 @@ t('an import keeps 64-bit digits, and names each bad line and unknown field', as
     `{"key":"id/a","state":${id},"owner":"x"}`,
     '{"key":"id/typo","state":1,"timer":{}}',
     `{"key":"id/${'k'.repeat(70_000)}","state":1}`,
-    'x'.repeat(6 << 20),
+    'x'.repeat(15 << 20),
     '{"key":"id/b","state":2,"owner":"y"}',
   ];
   const { stdout, stderr } = await piped(lines.join('\n'), 'import-state', 'visits');

@@ -1,8 +1,11 @@
 /** Tasks on real threads, disks and sockets. */
 
+import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { TASK_VALUE_MAX } from '../../core/events/tasks/task-record.ts';
+import { defineHandler } from '../../core/hooks/index.ts';
 import { connectRuntime } from '../../runtime/app/client.ts';
 import { type KeyTask, type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
@@ -37,6 +40,8 @@ async function open(
 
 const send = (runtime: Runtime, key: string, type: string, data?: unknown) =>
   runtime.request('in', { type, partitionkey: key, data }, { timeoutMs: 60_000 });
+const events = (runtime: Runtime, command: string, input = '') =>
+  runThreadkeeper(['events', command, 'jobs', '--client-port', runtime.connectString.replace(/.*:/, '')], { input });
 const untilState = (runtime: Runtime, key: string, state: unknown, pipeline = 'jobs') =>
   eventually(async () => isDeepStrictEqual(await runtime.stateOf(pipeline, key), state), PATIENCE);
 
@@ -88,8 +93,6 @@ t('a task or an event that ends its thread fails, and costs other tasks no attem
 t('a task continues after a stop, a lost store and a rename, and after an export and import', async () => {
   const ensemble = { ...LOCAL, dataDir: join(directory.path, 'data') };
   const first = await open(ensemble);
-  const events = (runtime: Runtime, command: string, input = '') =>
-    runThreadkeeper(['events', command, 'jobs', '--client-port', runtime.connectString.replace(/.*:/, '')], { input });
   await startWaiting(first, 'ada');
   const { stdout: exported } = await events(first, 'export-state');
   assert.is(await first.stop(), true);
@@ -103,6 +106,56 @@ t('a task continues after a stop, a lost store and a rename, and after an export
   assert.is(await other.stateOf('jobs', 'ada'), undefined);
   await send(other, 'ada', 'go');
   await untilState(other, 'ada', { wait: 'attempt 1, resumed' });
+});
+
+async function importInto(target: Runtime, source: Runtime, edit = (text: string) => text): Promise<void> {
+  const exported = await events(source, 'export-state');
+  const imported = await events(target, 'import-state', edit(exported.stdout));
+  assert.equal([exported.stderr, imported.stderr], ['', '']);
+}
+
+t('the largest checkpoint is exported and imported, also with three bytes for each character', async () => {
+  const largest = '語'.repeat(TASK_VALUE_MAX - 2);
+  let isSaved = false;
+  const use = defineHandler({
+    name: 'large',
+    tasks: true,
+    create: () => ({
+      handle: () => ({ tasks: { job: { data: '語'.repeat(200_000) } } }),
+      async runTask(_, { resumed, checkpoint, signal }) {
+        if (resumed !== undefined) return resumed === largest;
+        await checkpoint(largest);
+        isSaved = true;
+        return await once(signal, 'abort');
+      },
+      onTask: ({ result }) => ({ state: result }),
+    }),
+  });
+  const openOne = () => open({ ...LOCAL, inMemory: true }, { handler: { use } });
+  const [source, target] = [await openOne(), await openOne()];
+  await send(source, 'ada', 'start');
+  await eventually(() => isSaved, PATIENCE);
+  await importInto(target, source);
+  await untilState(target, 'ada', true);
+});
+
+t('an imported timer keeps its trace and priority', async () => {
+  const traceparent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`;
+  const at = Date.UTC(3000, 0);
+  const use = defineHandler({
+    name: 'timers',
+    state: true,
+    create: () => ({
+      handle: () => ({ timers: { remind: { at } } }),
+      onTimer: (_, { event }) => ({ state: `${event.traceparent} ${event.priority}` }),
+    }),
+  });
+  const openOne = () => open({ ...LOCAL, inMemory: true }, { handler: { use, priorities: true } });
+  const [source, target] = [await openOne(), await openOne()];
+  await source.request('in', { type: 'start', partitionkey: 'ada', traceparent, priority: 1 });
+  await importInto(target, source, (text) => text.replace(`${at}`, '0'));
+  await eventually(async () => (await target.stateOf('jobs', 'ada')) !== undefined, PATIENCE);
+  assert.is(await target.stateOf('jobs', 'ada'), `${traceparent} 1`);
 });
 
 t('over kafka, tasks move to the next process, and the largest results and settings fit', async () => {

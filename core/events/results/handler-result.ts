@@ -48,6 +48,7 @@ export interface CalledKey {
   /** Identifies the call. */
   readonly cause?: () => string;
   readonly lineage?: Lineage | undefined;
+  readonly by?: 'setState';
 }
 
 /** @throws TypeError or RangeError that names the location and what was expected */
@@ -67,7 +68,7 @@ export function checkResult(
   const result = entries === undefined ? effects : { entries, ...effects };
   const labels = declaredIn(given, 'labels', key, warn);
   const labelled = labels === undefined ? key.record : merged(key.record, { labels: parseLabels(labels) });
-  const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage);
+  const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage, key.by);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new NonRetryableError('the handler sets a timer, but has no onTimer');
   const record = keyRecordText(after, (name) =>

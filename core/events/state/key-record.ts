@@ -16,7 +16,7 @@ import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
 import type { LabelSettings, Labels } from '../labels/labels.ts';
-import type { Lineage } from '../tasks/lineage.ts';
+import { importedLineage, type Lineage } from '../tasks/lineage.ts';
 
 /** Characters of one key's state and timers together. */
 export const KEY_RECORD_MAX = 256 * 1024;
@@ -104,13 +104,26 @@ export function labelsTextOf(text: string | null): string {
   return text === null || end === null ? '' : text.slice(1 - end[0].length - Number(end[1]), 1 - end[0].length);
 }
 
-/** @param cause  identifies the call @throws TypeError that names an invalid timer */
+/** The timers as an export has them: each with the trace and priority that it has inherited, as its `origin`. */
+export function exportedTimers({ timers, setBy }: KeyRecord): readonly KeyTimer[] {
+  return timers.map((timer) => {
+    const { taskorder: _, ...origin } = setBy?.get(timer.name)?.[1] ?? {};
+    return Object.keys(origin).length === 0 ? timer : { ...timer, origin };
+  });
+}
+
+/**
+ * @param cause  identifies the call
+ * @param by  only `setState` may give a timer its `origin`
+ * @throws TypeError that names an invalid timer
+ */
 export function withChange(
   record: KeyRecord,
   { state, timers: settings }: KeyChange,
   nowMs: number,
   cause?: () => string,
   lineage?: Lineage,
+  by?: 'setState',
 ): KeyRecord {
   if (typeof state === 'function' || typeof state === 'symbol')
     throw new TypeError(`state and timers hold JSON, and the state is a ${typeof state}`);
@@ -130,7 +143,9 @@ export function withChange(
     // Naming a timer's time again changes nothing, and needs no write.
     if ('at' in setting && record.timers.some((one) => one.name === name && one.atMs === timer.atMs)) continue;
     call ??= cause?.();
-    if (call !== undefined) setBy.set(name, setterOf(call, lineage));
+    const origin = by === 'setState' && 'origin' in setting ? setting.origin : null;
+    const inherited = isRecord(origin) ? importedLineage(origin, lineage?.taskorder) : lineage;
+    if (call !== undefined) setBy.set(name, setterOf(call, inherited));
   }
   return setBy.size === 0
     ? { ...record, state: kept, timers, dead }

@@ -8,7 +8,7 @@ export interface KeyEntry<State = unknown> {
   readonly key: string;
   /** Undefined if the key has no state. */
   readonly state: State | undefined;
-  /** The earliest first. */
+  /** The earliest first. With `raw`, a timer that has a trace or a priority has them in `origin`. */
   readonly timers: readonly KeyTimer[];
   /** Absent if it has none. */
   readonly labels?: Labels;

@@ -32,10 +32,10 @@ export function lineageOf({ offset, event }: Pick<Delivery, 'offset' | 'event'>,
 }
 
 /** @param attributes  from an export. Invalid ones are ignored, as on an event */
-export function importedLineage(attributes: Readonly<Record<string, unknown>>, taskorder: string): Lineage {
+export function importedLineage(attributes: Readonly<Record<string, unknown>>, taskorder: string | undefined): Lineage {
   const priority = priorityIn(attributes.priority) ?? DEFAULT_PRIORITY;
   return {
-    taskorder,
+    ...(taskorder !== undefined && { taskorder }),
     ...withTrace({}, attributes),
     ...(priority !== DEFAULT_PRIORITY && { priority: String(priority) }),
   };

@@ -27,9 +27,10 @@ const NEWLINE = 0x0a;
 export async function* readInputLines(
   input: AsyncIterable<Uint8Array | string> = stdin,
   onUnreadable?: (number: number, reason: string) => void,
+  bytesMax = INPUT_LINE_MAX,
 ): AsyncGenerator<readonly InputLine[]> {
   // Null during the rest of an unreadable line.
-  let splitter: LineSplitter | null = new LineSplitter(INPUT_LINE_MAX);
+  let splitter: LineSplitter | null = new LineSplitter(bytesMax);
   let number = 1;
   for await (const chunk of withLastNewline(asUtf8(bytesOf(input)))) {
     const lines: InputLine[] = [];
@@ -48,7 +49,7 @@ export async function* readInputLines(
       }
       if (chunk[to - 1] !== NEWLINE) continue;
       number += 1;
-      splitter ??= new LineSplitter(INPUT_LINE_MAX);
+      splitter ??= new LineSplitter(bytesMax);
     }
     if (lines.length > 0) yield lines;
   }

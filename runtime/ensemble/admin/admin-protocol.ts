@@ -26,8 +26,8 @@ export type AdminReply =
   | { readonly id: number | null; readonly ok: true; readonly result: unknown }
   | { readonly id: number | null; readonly ok: false; readonly error: string; readonly code?: string };
 
-/** In bytes. The largest event fits, even in base64. */
-export const ADMIN_LINE_MAX = 8 << 20;
+/** In bytes. The largest event fits, even in base64, and so does a page of tasks with the largest checkpoint. */
+export const ADMIN_LINE_MAX = 16 << 20;
 export const ADMIN_REQUESTS_MAX = 16;
 export const ADMIN_CONNECTIONS_MAX = 64;
 

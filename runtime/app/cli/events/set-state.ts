@@ -16,6 +16,8 @@ import { storedKeysOf } from './state.ts';
 
 const BATCH_KEYS_MAX = 1000;
 const BATCH_CHARS_MAX = 1 << 19;
+/** The largest task fits, at three bytes per character. With the batch before it, a line still fits into one request. */
+const LINE_BYTES_MAX = 14 << 20;
 const LINE_FIELDS = ['key', 'state', 'timers', 'ifState'];
 /** A similar name is not taken for a typo, because another system's export may well have `label`. */
 const RARER_FIELDS = ['entries', 'labels', 'tasks', 'raw'];
@@ -125,7 +127,7 @@ async function* readBatches(fail: (line: number, message: string) => void): Asyn
   let batch = new Map<number, Change>();
   let chars = 0;
   const ignored = new Set<string>();
-  for await (const lines of readInputLines(process.stdin, fail)) {
+  for await (const lines of readInputLines(process.stdin, fail, LINE_BYTES_MAX)) {
     for (const { text, number } of lines) {
       try {
         const line = parseJson(text);
@@ -181,7 +183,7 @@ function changeIn(line: unknown): Change {
 function timerEntry(timer: unknown): readonly [string, unknown] {
   if (!isRecord(timer) || typeof timer.name !== 'string' || typeof timer.atMs !== 'number')
     throw new TypeError('each timer needs a name and atMs');
-  return [timer.name, { at: timer.atMs, data: timer.data }];
+  return [timer.name, { at: timer.atMs, data: timer.data, origin: timer.origin }];
 }
 
 async function send(client: AdminClient, pipeline: string, changes: readonly Change[]): Promise<readonly Outcome[]> {

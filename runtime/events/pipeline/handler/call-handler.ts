@@ -322,6 +322,7 @@ function applyChange(
     record: parseKeyRecord(text),
     declares: { entries: true, labels: true },
     key: handling.key ?? '',
+    by: 'setState' as const,
     lineage: lineageOf(handling, declares?.tasks ? nextOrder(clock) : undefined),
     hasOnTimer: handler.onTimer !== undefined,
     nowMs: clock.now(),

@@ -9,7 +9,12 @@ import type { EntriesOptions } from '../../../../core/events/entries/entries.ts'
 import { type StateView, shownState, viewedKey, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
 import { type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
-import { type KeyRecord, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import {
+  exportedTimers,
+  type KeyRecord,
+  type KeyTimer,
+  parseKeyRecord,
+} from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import {
@@ -186,7 +191,7 @@ export class KeyStates {
           entries.push({
             key,
             state,
-            timers,
+            timers: raw ? exportedTimers(record) : timers,
             ...(labels && { labels }),
             ...(raw && hasEntries() && { hasEntries: true }),
             ...(raw && hasTasks(records, key) && { hasTasks: true }),

@@ -186,7 +186,7 @@ admin('each invalid line gets an error reply', async () => {
 
 admin('a line that is too long or not UTF-8 gets an error reply and ends only its own connection', async () => {
   for (const [bytes, problem] of [
-    [Buffer.alloc(ADMIN_LINE_MAX + 1, 'x'), /the line is longer than 8388608 bytes/],
+    [Buffer.alloc(ADMIN_LINE_MAX + 1, 'x'), /the line is longer than 16777216 bytes/],
     [Buffer.from([0xff, 0x0a]), /the line is not valid UTF-8/],
   ] as const) {
     const socket = await connect();
