@@ -35,7 +35,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
   readonly #plain: Promise<Value>;
   readonly #use: PromiseUse;
   /** It comes from `then` or `finally`, and nothing listens to it. A callback's error is logged nowhere else. */
-  #endsChain = false;
+  #endsChain: boolean;
 
   static {
     Object.defineProperty(AwaitedPromise.prototype, 'constructor', {
@@ -50,12 +50,13 @@ export class AwaitedPromise<Value> extends Promise<Value> {
     });
   }
 
-  constructor(plain: Promise<Value>, use: PromiseUse) {
+  constructor(plain: Promise<Value>, use: PromiseUse, endsChain = false) {
     super((resolve, reject) => void plain.then(resolve, reject));
     // `run` may be suspended before it awaits this.
     super.then(undefined, (error) => this.#endsChain && !(error instanceof StepError) && reportRejection(error));
     this.#plain = plain;
     this.#use = use;
+    this.#endsChain = endsChain;
   }
 
   // biome-ignore lint/suspicious/noThenProperty: it is a promise
@@ -66,7 +67,8 @@ export class AwaitedPromise<Value> extends Promise<Value> {
     const use = this.#use;
     use.isAwaited = true;
     this.#endsChain = false;
-    if (!isBuiltIn(onValue) || !isBuiltIn(onError)) return this.#derive(this.#plain.then(onValue, onError));
+    if (!isBuiltIn(onValue) || !isBuiltIn(onError))
+      return new AwaitedPromise(this.#plain.then(onValue, onError), use, true);
     const [fulfilled, rejected] = [join(onValue, use), join(onError, use)];
     use.joins += 1;
     use.siblings = rejected;
@@ -80,13 +82,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
   override finally(onEnd?: (() => void) | null): Promise<Value> {
     this.#use.isAwaited = true;
     this.#endsChain = false;
-    return this.#derive(this.#plain.finally(onEnd));
-  }
-
-  #derive<Next>(plain: Promise<Next>): Promise<Next> {
-    const derived = new AwaitedPromise(plain, this.#use);
-    derived.#endsChain = true;
-    return derived;
+    return new AwaitedPromise(this.#plain.finally(onEnd), this.#use, true);
   }
 }
 
