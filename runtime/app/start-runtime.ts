@@ -38,7 +38,7 @@ export interface StartOptions {
   readonly cwd?: string;
   /** Set it to false to run only the ensemble. Default true. */
   readonly pipelines?: boolean;
-  /** Where log lines go. Default: stderr. */
+  /** Gets the log lines of the runtime and the ensemble. Default: stderr. Pipelines and plugins log to the console. */
   readonly log?: Log;
   /** Ends a start that waits for its backup, or restores it: `start` then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
