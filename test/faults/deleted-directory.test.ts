@@ -1,8 +1,8 @@
 /** The data directory is deleted under a runtime that a program embeds. This process is that program. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { joinRuntime, type StartOptions, start } from '../../runtime/app/index.ts';
+import { joinRuntime, type Runtime, type StartOptions, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -33,12 +33,17 @@ function setUp(name: string, more = {}) {
   return { dataDir, errors, options };
 }
 
+/** In one step: `rmSync` fails if the runtime adds a file meanwhile. */
+function remove(dataDir: string): void {
+  renameSync(dataDir, `${dataDir}.removed`);
+}
+
 for (const [name, open] of Object.entries({ start, joinRuntime })) {
   t(`after ${name}, running calls end, later ones reject with the cause, and the program continues`, async () => {
     const { dataDir, errors, options } = setUp(name);
     const runtime = await open(options);
     await runtime.request('in', EVENT);
-    rmSync(dataDir, { recursive: true, maxRetries: 5 });
+    remove(dataDir);
     const calls = [() => runtime.request('in', EVENT), () => runtime.publish('in', EVENT)];
     await Promise.allSettled(
       calls.map(async (call) => {
@@ -52,17 +57,41 @@ for (const [name, open] of Object.entries({ start, joinRuntime })) {
   });
 }
 
-t('the backup keeps its last good moment, and the next start restores it', async () => {
-  const { dataDir, options } = setUp('backed-up', { backup: { to: join(directory.path, 'backup'), leaseMs: 1000 } });
-  const first = await start(options);
-  await first.request('in', EVENT);
-  await first.stop();
-  const second = await start(options);
-  rmSync(dataDir, { recursive: true, maxRetries: 5 });
-  await eventually(() => second.isStopping);
-  await second.close();
-  const third = await start(options);
-  assert.is(await third.request('in', EVENT).finally(() => third.close()), 2);
+/** What needs a new folder, in the time before the runtime notices. */
+const LAST_ACTS: Record<string, (runtime: Runtime) => Promise<unknown>> = {
+  'a new topic': (runtime) => runtime.publish('new', EVENT),
+  'an erase': (runtime) => runtime.erase('a'),
+  'a new thread': (runtime) => runtime.killReplica(1),
+};
+
+for (const [name, act] of Object.entries(LAST_ACTS)) {
+  t(`${name} does not bring the directory back, and the next start restores the backup`, async () => {
+    const { dataDir, options } = setUp(name, { backup: { to: join(directory.path, `${name}.backup`), leaseMs: 1000 } });
+    const first = await start(options);
+    await first.request('in', EVENT);
+    await first.stop();
+    const second = await start(options);
+    assert.is(await second.stateOf('count', 'a'), 1);
+    remove(dataDir);
+    await Promise.allSettled([act(second)]);
+    await eventually(() => second.isStopping);
+    await second.close();
+    assert.not(existsSync(dataDir));
+    const third = await start(options);
+    assert.is(await third.request('in', EVENT).finally(() => third.close()), 2);
+  });
+}
+
+t('a volume that was emptied stays empty, also with three replicas', async () => {
+  const { dataDir, options } = setUp('volume', { replicas: 3 });
+  const runtime = await start(options);
+  await runtime.request('in', EVENT);
+  remove(dataDir);
+  mkdirSync(dataDir);
+  await Promise.allSettled(Object.values(LAST_ACTS).map((act) => act(runtime)));
+  await eventually(() => runtime.isStopping);
+  await runtime.close();
+  assert.equal(readdirSync(dataDir), []);
 });
 
 t.run();

@@ -157,10 +157,11 @@ export class MomentKeeper {
     this.#id = randomUUID();
     // A snapshot contains txns up to the time at which it was completed, so only earlier ones are safe.
     const snapshots = listFiles(nodeFileSystem, historyOf(placeOf(config, keeper)).snapshots, 'snapshot');
-    // Before any folder is created: that would bring back a deleted data directory, and prevent its restore.
     const [oldest] = snapshots;
     if (oldest === undefined) throw new TryAgain(`replica ${keeper} has no snapshot`);
-    const links = this.#folderIn(join(config.dataDir, EVENTS_FOLDER));
+    const eventsFolder = join(config.dataDir, EVENTS_FOLDER);
+    if (!fs.existsSync(eventsFolder)) nodeFileSystem.makeDirectory(eventsFolder);
+    const links = this.#folderIn(eventsFolder);
     const timeMs = wallMs();
     const replicas = await this.#meet(serving, links);
     if (eventLog.topicsRevision !== revision) throw new TryAgain('topics are being created or deleted');
@@ -279,7 +280,6 @@ export class MomentKeeper {
   #folderIn(directory: string): string {
     const folder = join(directory, LINKS_PREFIX + this.#id);
     if (this.#folders.has(folder)) return folder;
-    nodeFileSystem.makeDirectory(directory);
     fs.mkdirSync(folder, { mode: 0o700 });
     this.#folders.add(folder);
     checkHardLinks(directory, join(folder, 'probe'));

@@ -18,7 +18,7 @@ import { checkEnsembleChange, type EnsembleChange, prepareEnsembleChange } from 
 import { readEpoch } from './epoch-files.ts';
 import { DataDirectoryError, EpochFileError, ForeignFileError, systemCodeOf } from './errors.ts';
 import { type Compression, listFiles, SNAPSHOT_MAGIC } from './file-names.ts';
-import { nodeFileSystem, readFully, replaceFile } from './file-system.ts';
+import { guardRoots, nodeFileSystem, readFully, replaceFile } from './file-system.ts';
 import { myIdText } from './my-id.ts';
 import { type HistoryDirectories, historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from './replica-place.ts';
 
@@ -71,7 +71,10 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
   checkDataDirectory(place);
   const { roots, replicas, placeOf } = partsOf(place);
   const locks: DirectoryLock[] = [];
+  const guardedRoots = onDeleted === undefined ? [] : roots;
+  const endGuard = guardRoots(guardedRoots);
   const release = (): void => {
+    endGuard();
     for (const lock of locks) lock.release();
   };
   try {
@@ -84,7 +87,7 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
     release();
     throw error;
   }
-  return { placeOf, release };
+  return { placeOf: (peer) => ({ ...placeOf(peer), guardedRoots }), release };
 }
 
 function partsOf({ path, logPath = path, layout }: DataDirectorySpec) {

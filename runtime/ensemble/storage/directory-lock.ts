@@ -84,6 +84,11 @@ export function refuseIfInUse(directory: string, now: number): void {
   if (highest > 0) refuseIfHeld(directory, highest, now);
 }
 
+/** False once the directory is deleted or emptied: a lock that was released stays in it. */
+export function hasLockFile(directory: string): boolean {
+  return fs.existsSync(directory) && highestNumber(directory) > 0;
+}
+
 function refuseIfHeld(directory: string, number: number, now: number): void {
   const holder = readHolder(directory, number);
   if (holder === null || holder.released) return;

@@ -18,7 +18,7 @@ import { describeError, type Log } from '../../kit/logger.ts';
 import { noteEpoch, removeEpochNote, saveEpoch } from './epoch-files.ts';
 import { isDamage, type LogFencedError, StorageError, StorageWriteError, TruncateImpossibleError } from './errors.ts';
 import { fileName, LOG_TEMPORARY, listFiles, type NamedFile } from './file-names.ts';
-import { type FileSystem, nodeFileSystem, placeFile } from './file-system.ts';
+import { type FileSystem, guardRoots, nodeFileSystem, placeFile } from './file-system.ts';
 import { finishInstall, installName, purge, truncateHistory } from './history-cleanup.ts';
 import { clearResync, needsResync, prepareResync, quarantine, type ReplicaFiles, withholdVote } from './quarantine.ts';
 import { recoverDirectory } from './recovery.ts';
@@ -62,6 +62,7 @@ interface OpenedStorage {
  */
 export function openReplicaFiles({ isAlone, log, onLogSynced, ...options }: ReplicaFilesOptions): OpenedStorage {
   const { place, settings } = options;
+  guardRoots(place.guardedRoots ?? []);
   const files = { ...place, fileSystem: nodeFileSystem };
   const open = (): OpenedStorage => {
     const storage = openFileStorage({ ...options, fileSystem: meteredFileSystem(nodeFileSystem, onLogSynced) });

@@ -11,9 +11,10 @@
  */
 
 import fs from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { asError, hasCode } from '../../../core/kit/errors.ts';
 import { preciseMs } from '../../kit/clock.ts';
+import { hasLockFile } from './directory-lock.ts';
 import { systemCodeOf } from './errors.ts';
 
 export type SyncCallback = (error: Error | null) => void;
@@ -146,6 +147,20 @@ export const nodeFileSystem: FileSystem = {
 /** A parent that we may not read, or whose file system has no syncs, as on a read-only image. */
 const UNSYNCABLE = ['EACCES', 'EPERM', 'EINVAL', 'EROFS', 'ENOTSUP'];
 
+/** One per thread, so that every caller of `makeDirectory` respects it. */
+const guardedRoots = new Set<readonly string[]>();
+
+/**
+ * Keeps this thread from creating folders in these locked directories once they are deleted or emptied. The next start
+ * would refuse such remains, or take them for its data and not restore the backup.
+ * @returns a function that ends the guard
+ */
+export function guardRoots(paths: readonly string[]): () => void {
+  const roots = paths.map((path) => resolve(path));
+  guardedRoots.add(roots);
+  return () => void guardedRoots.delete(roots);
+}
+
 /**
  * The name of an existing directory is synced too: another thread may have just created it, or a process that was
  * killed before its sync. Its parents need none, because each name is synced before anything is created below it.
@@ -153,8 +168,18 @@ const UNSYNCABLE = ['EACCES', 'EPERM', 'EINVAL', 'EROFS', 'ENOTSUP'];
 function makeDirectory(path: string, permissions?: number): void {
   const parent = dirname(path);
   if (parent === path) return;
-  if (!fs.existsSync(path)) makeDirectory(parent);
+  if (!fs.existsSync(path)) makeParent(parent);
   makeSubdirectory(path, permissions);
+}
+
+function makeParent(path: string): void {
+  const isGuarded = [...guardedRoots].flat().includes(resolve(path));
+  if (!isGuarded) makeDirectory(path);
+  else if (!hasLockFile(path))
+    throw Object.assign(new Error(`data directory ${path} or its lock was deleted`), {
+      code: 'ENOENT',
+      syscall: 'mkdir',
+    });
 }
 
 /** Like `makeDirectory`, but fails if the parent is missing. */

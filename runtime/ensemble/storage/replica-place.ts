@@ -10,6 +10,8 @@ export interface ReplicaDirectories {
   readonly replicaPath: string;
   /** Contains version-2 with the logs. May be the same as `replicaPath`. */
   readonly logPath: string;
+  /** The locked directories whose deletion stops the runtime. See `guardRoots`. */
+  readonly guardedRoots?: readonly string[];
 }
 
 /** The version-2 directories of the snapshots and the logs, which may be the same. */

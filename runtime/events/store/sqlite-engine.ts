@@ -3,14 +3,15 @@
  * collected, so the file is attached to a connection in memory, and detached to close it.
  */
 
-import { mkdirSync, renameSync, rmSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { existsSync, renameSync, rmSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import { StoreDamageError, StoreReadError } from '../../../core/events/store/ordered-store.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { preciseMs } from '../../kit/clock.ts';
 import type { Engine } from './disk-store.ts';
 import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
@@ -184,7 +185,7 @@ export class SqliteEngine implements Engine {
     if (this.#statements !== null) return this.#statements;
     if (this.#isObsolete) removeFile(this.#path);
     this.#isObsolete = false;
-    mkdirSync(resolve(this.#path, '..'), { recursive: true });
+    if (!existsSync(this.#path)) nodeFileSystem.makeDirectory(dirname(this.#path));
     const statements = this.#attach(
       this.#path,
       `PRAGMA store.synchronous = OFF; PRAGMA store.journal_mode = WAL; PRAGMA store.journal_size_limit = ${WAL_LIMIT_BYTES};

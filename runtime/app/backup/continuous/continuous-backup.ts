@@ -9,9 +9,8 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import type { BackupCredentials, BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
-import { refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
+import { hasLockFile, refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
 import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
-import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
@@ -236,7 +235,7 @@ export class ContinuousBackup {
       this.#traffic = traffic;
       if (!isSuperseded) return problem;
       // A deleted directory only looks superseded, and its lock stops the runtime.
-      if (nodeFileSystem.list(this.#plan.dataDir).length === 0) return 'the data directory was deleted';
+      if (!hasLockFile(this.#plan.dataDir)) return 'the data directory was deleted';
       // As for a lost directory lock: two processes must not run the same handlers.
       this.#log('error', `data directory ${this.#plan.dataDir}: ${problem}; exiting immediately`);
       process.exit(1);
