@@ -22,6 +22,7 @@ export function jsonWarnings(
     if (counts === null || counts === undefined) return;
     let usualType: string | null = null;
     for (const event of events) {
+      if (event == null) return; // a remote publish is refused only later
       const { type } = event;
       if (type === usualType) continue;
       const count = counts.get(type) ?? (counts.size < TYPES_MAX ? 0 : CHECKED_OF_TYPE);

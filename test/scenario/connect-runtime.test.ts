@@ -169,6 +169,15 @@ remotely('errors have the classes that they have in the process, and fail only t
   assert.instance(await failureOf(lastValueFrom(remote.events('nowhere'))), RangeError);
 });
 
+remotely('a missing event is refused with the cause, here and in the process', async () => {
+  for (const target of [remote, runtime]) {
+    for (const event of [null, undefined]) {
+      await assert.rejects(() => target.publish(payments, unchecked(event)), /expected an object/);
+      await assert.rejects(() => target.request('visits', unchecked(event)), /expected an event with a type/);
+    }
+  }
+});
+
 remotely('a wrong password and a process that stays away are told apart', async () => {
   const refused = await failureOf(connect({ password: 'wrong' }));
   assert.ok(refused instanceof RuntimeConnectionError && refused.code === 'REFUSED');

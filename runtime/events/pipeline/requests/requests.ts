@@ -156,6 +156,7 @@ export class Requests {
     if (onDuplicate !== undefined && onDuplicate !== 'reply')
       throw new RangeError(`expected 'reply' as onDuplicate, found ${JSON.stringify(onDuplicate)}`);
     if (Array.isArray(event)) throw new TypeError('a request is one event, not a list');
+    if (event == null) throw new TypeError(`expected an event with a type, found ${event}`);
     if (this.#options.signal.aborted) throw new RequestError('closed', 'the pipelines are closed');
     signal?.throwIfAborted();
     const replier = this.replierOf(topic, wanted);
