@@ -258,6 +258,8 @@ t('a schema holds from the reload on; one that is incompatible refuses the whole
   const schemas = (schema: object) => ({ in: { schema } });
   const run = await begin({ pipelines });
   await run.publish('in', [{ type: 'x', data: 'anything' }]);
+  // A first schema applies to the backlog too.
+  await eventually(() => statusOf(run, 'p').handled === 1);
   await apply(run, { pipelines, schemas: schemas({ type: 'object', required: ['a'] }) });
   await assert.rejects(run.publish('in', [{ type: 'x', data: 'anything' }]), /does not match the schema of topic in/);
   await run.publish('in', [{ type: 'x', data: { a: 1 } }]);
