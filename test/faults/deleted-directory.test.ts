@@ -94,4 +94,10 @@ t('a volume that was emptied stays empty, also with three replicas', async () =>
   assert.equal(readdirSync(dataDir), []);
 });
 
+t('a new directory inside a new dataLogDir does not count as deleted', async () => {
+  const { options } = setUp('outer/data', { dataLogDir: join(directory.path, 'outer') });
+  const runtime = await start(options);
+  assert.is(await runtime.request('in', EVENT).finally(() => runtime.close()), 1);
+});
+
 t.run();

@@ -71,10 +71,7 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
   checkDataDirectory(place);
   const { roots, replicas, placeOf } = partsOf(place);
   const locks: DirectoryLock[] = [];
-  const guardedRoots = onDeleted === undefined ? [] : roots;
-  const endGuard = guardRoots(guardedRoots);
   const release = (): void => {
-    endGuard();
     for (const lock of locks) lock.release();
   };
   try {
@@ -87,6 +84,8 @@ function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): Dat
     release();
     throw error;
   }
+  const guardedRoots = onDeleted === undefined ? [] : roots;
+  locks.push({ release: guardRoots(guardedRoots) });
   return { placeOf: (peer) => ({ ...placeOf(peer), guardedRoots }), release };
 }
 
