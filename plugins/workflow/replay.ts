@@ -14,7 +14,7 @@ import { OpenWaits } from './open-waits.ts';
 import { faultInName } from './options.ts';
 import { byOrder, type Run, type StoredStep } from './run.ts';
 import { idOf, labelOf, type StepName } from './run-state.ts';
-import { scopes, type Warn } from './scope.ts';
+import { noteAwake, scopes, type Warn } from './scope.ts';
 import { SortedQueue } from './sorted-queue.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from './values.ts';
 
@@ -279,6 +279,7 @@ export class Replay {
   /** Resolves when `run` can go no further: a tick that a microtask requests comes after all other microtasks. */
   async #continue(act: () => void): Promise<void> {
     this.#isRunning = true;
+    noteAwake(this.services.warn);
     act();
     await new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));
     this.#isRunning = false;

@@ -1,12 +1,16 @@
 /**
  * Tells where in a workflow the current code runs: in `run`, in an item of `map`, or in a step.
  *
- * It also keeps a workflow's unhandled rejections from ending the process. `run` may await a helper's promise days after that was
- * rejected, and each replay rejects it again. A listener would change what Node.js does with the host's own rejections, so this
- * wraps `process.emit`, which Node.js calls in the async context of the promise.
+ * It also sorts unhandled rejections. `run` may await a helper's promise days after that was rejected, and each replay rejects it
+ * again, so those are only logged. All others go where a handler's go, because a scope proves nothing: a connection that a step
+ * has opened keeps the step's scope for ever. If nobody listens there, they are logged instead of ending the process.
+ *
+ * A listener would change what Node.js does with the host's own rejections, so this wraps `process.emit`, which Node.js calls in
+ * the async context of the promise.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { setImmediate } from 'node:timers';
 import type { EmittedEvent } from '../../core/hooks/index.ts';
 import { messageOf } from './errors.ts';
 
@@ -27,6 +31,19 @@ export const scopes = new AsyncLocalStorage<Scope>();
 
 const reported = new WeakSet<object>();
 let isWrapped = false;
+/** The runs, by their `warn`, that have continued in this turn of the event loop. */
+let awake: WeakSet<Warn> | null = null;
+
+/** Call it whenever `run` continues. Node.js reports what it leaves rejected before the next immediate. */
+export function noteAwake(warn: Warn): void {
+  if (awake === null) {
+    awake = new WeakSet();
+    setImmediate(() => {
+      awake = null;
+    });
+  }
+  awake.add(warn);
+}
 
 /** Never undone, because other libraries may wrap it after us. */
 export function catchRejections(): void {
@@ -35,16 +52,25 @@ export function catchRejections(): void {
   const { emit } = process;
   Object.assign(process, {
     emit(this: unknown, ...args: [string, object, object]): unknown {
-      return isOurs(...args) || Reflect.apply(emit, this, args);
+      const [type, subject, promise] = args;
+      const passOn = (): unknown => Reflect.apply(emit, this, args);
+      if (type === 'unhandledRejection') return onRejection(subject, promise, passOn);
+      return (type === 'rejectionHandled' && reported.has(subject)) || passOn();
     },
   });
 }
 
-function isOurs(type: string, subject: object, promise: object): boolean {
-  if (type === 'rejectionHandled') return reported.has(subject);
-  if (type !== 'unhandledRejection' || scopes.getStore() === undefined) return false;
+function onRejection(error: unknown, promise: object, passOn: () => unknown): unknown {
+  const scope = scopes.getStore();
+  if (scope === undefined) return passOn();
+  if (scope.inside === undefined && awake?.has(scope.warn)) reportRejection(error);
+  else if (passOn()) return true;
+  else if (process.listenerCount('uncaughtException') > 0) return false;
+  else {
+    const where = `in ${scope.inside ?? 'run'}, or on a connection or timer that it has opened`;
+    scope.warn('stray', `a promise was rejected ${where}, and nothing awaited it: ${messageOf(error)}`, error);
+  }
   reported.add(promise);
-  reportRejection(subject);
   return true;
 }
 

@@ -90,6 +90,7 @@ t('a step that fails before an inline workflow awaits it does not end the host',
     'booking.mjs',
     `import { start } from ${JSON.stringify(import.meta.resolve('threadkeeper'))};
     import { defineWorkflow } from ${JSON.stringify(import.meta.resolve('threadkeeper/workflow'))};
+    process.on('unhandledRejection', () => process.exit(9));
     async function run(_event, { step }) {
       const book = async () => await step('hotel', () => Promise.reject(new Error('full')), { attempts: 1 });
       const booking = book();
@@ -105,6 +106,45 @@ t('a step that fails before an inline workflow awaits it does not end the host',
   const options = { cwd: directory.path, encoding: 'utf8', timeout: 50_000 } as const;
   const { status, stdout, stderr } = spawnSync(process.execPath, ['booking.mjs'], options);
   assert.equal([status, stdout], [0, 'step "hotel" failed: full\n'], stderr);
+});
+
+/** The host's timer stands for a connection: it keeps the async context of its first user. */
+function runWithSharedTimer(firstUse: string, listener: string | null) {
+  write(
+    'shared.mjs',
+    `import { setTimeout as delay } from 'node:timers/promises';
+    import { start } from ${JSON.stringify(import.meta.resolve('threadkeeper'))};
+    import { defineWorkflow } from ${JSON.stringify(import.meta.resolve('threadkeeper/workflow'))};
+    ${listener === null ? '' : `process.on('${listener}', ({ message }) => console.log(message));`}
+    const jobs = [];
+    const connect = () => void setInterval(() => jobs.pop()?.(), 1).unref();
+    const handler = defineWorkflow({ name: 'trip', startOn: 'start', run: async (_, { step }) => ${firstUse} });
+    const pipelines = [{ name: 'trips', topic: 'trips', handler }];
+    const runtime = await start({ config: { ensemble: ${JSON.stringify(ENSEMBLE)}, pipelines } });
+    await runtime.request('trips', { type: 'start', partitionkey: 'ada' });
+    await new Promise(setImmediate);
+    jobs.push(async () => { throw new Error('of the host'); });
+    while (jobs.length > 0) await delay(1);
+    await runtime.close();`,
+  );
+  return spawnSync(process.execPath, ['shared.mjs'], { cwd: directory.path, encoding: 'utf8', timeout: 50_000 });
+}
+
+for (const [firstUse, listener] of [
+  ["step('notify', connect)", 'unhandledRejection'],
+  ["step('notify', connect)", 'uncaughtException'],
+  ['connect()', 'unhandledRejection'],
+] as const) {
+  t(`the host's ${listener} listener gets an error on a connection that ${firstUse} has opened`, () => {
+    const { status, stdout, stderr } = runWithSharedTimer(firstUse, listener);
+    assert.equal([status, stdout, stderr.includes('of the host')], [0, 'of the host\n', false], stderr);
+  });
+}
+
+t('without a listener, such an error is logged, and the process lives', () => {
+  const { status, stderr } = runWithSharedTimer("step('notify', connect)", null);
+  assert.match(stderr, /in step "notify", or on a connection .*: of the host/);
+  assert.is(status, 0);
 });
 
 t.run();
