@@ -7,6 +7,7 @@
  */
 
 import type { StandardSchema } from '../kit/standard-schema.ts';
+import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
 import type { Operator } from './operator.ts';
 import type { PluginHooks } from './plugin-hooks.ts';
@@ -31,6 +32,7 @@ import {
   type TypedResult,
   withTopic,
 } from './typed-handler.ts';
+import { warnOfUnknownOptions } from './unknown-options.ts';
 
 /** A plugin: a name, and a function that taps hooks. */
 export interface Plugin {
@@ -140,6 +142,7 @@ export interface HandlerDefinition<
   HasLabels extends boolean = boolean,
   Access = unknown,
 > extends StepDefinition<Options>,
+    HandlerDefaults,
     KeyDeclarations<HasEntries, HasLabels> {
   /**
    * A topic from `defineTopic`. `event.data` is its schema's output, and invalid data fails without a retry. Default:
@@ -186,7 +189,9 @@ export function defineGenerator<Options = undefined>(definition: GeneratorDefini
     return readAhead ? Promise.resolve(made).then((generator) => Object.assign(generator, { readAhead })) : made;
   };
   const recipe = { ...recipeOf<Options, Generator>(definition, create), instances };
-  return { name: definition.name, apply: (host) => host.hooks.generator.for(definition.name).tap(() => recipe) };
+  return pluginOf(definition, ['generate', 'instances', 'readAhead'], (hooks) =>
+    hooks.generator.for(definition.name).tap(() => recipe),
+  );
 }
 
 /** Defines a plugin that provides one propagator under the plugin's name. */
@@ -199,8 +204,13 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
       ? {}
       : { change: (options: unknown, context: StepContext) => change.call(definition, options as Options, context) }),
   };
-  return { name: definition.name, apply: (host) => host.hooks.propagator.for(definition.name).tap(() => recipe) };
+  return pluginOf(definition, ['create', 'change'], (hooks) => hooks.propagator.for(definition.name).tap(() => recipe));
 }
+
+const HANDLER_OPTIONS = [
+  ...['create', 'topic', 'concurrency', 'timeoutMs', 'retry', 'limits', 'limiter', 'priorities'],
+  ...['state', 'failures', 'tasks', 'entries', 'labels', 'view'],
+];
 
 /** Defines a plugin that provides one handler under the plugin's name. */
 export function defineHandler<
@@ -239,6 +249,7 @@ export function defineHandler<
     NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>>,
 ): Plugin {
   const { name, concurrency, state, failures, tasks, entries, labels, view, topic } = definition;
+  const { timeoutMs, retry, limits, limiter, priorities } = definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (view !== undefined && (typeof view?.show !== 'function' || typeof view.store !== 'function'))
@@ -258,9 +269,10 @@ export function defineHandler<
     entries,
     labels,
     view,
+    defaults: { timeoutMs, retry, limits, limiter, priorities },
   };
   const reads = topic === undefined ? {} : { readsTopic: typeof topic === 'string' ? topic : topic.name };
-  return { name, ...reads, apply: (host) => host.hooks.handler.for(name).tap(() => recipe) };
+  return { ...pluginOf(definition, HANDLER_OPTIONS, (hooks) => hooks.handler.for(name).tap(() => recipe)), ...reads };
 }
 
 /** Defines a plugin that provides one operator under the plugin's name. */
@@ -270,7 +282,18 @@ export function defineOperator<Options = undefined>(definition: OperatorDefiniti
     ...recipeOf<Options, Operator>(definition, (options, context) => definition.create(options, context)),
     stateless,
   };
-  return { name: definition.name, apply: (host) => host.hooks.operator.for(definition.name).tap(() => recipe) };
+  return pluginOf(definition, ['create', 'stateless'], (hooks) =>
+    hooks.operator.for(definition.name).tap(() => recipe),
+  );
+}
+
+function pluginOf(
+  definition: StepDefinition<unknown>,
+  known: readonly string[],
+  tap: (hooks: PluginHooks) => void,
+): Plugin {
+  const plugin: Plugin = { name: definition.name, apply: ({ hooks }) => tap(hooks) };
+  return warnOfUnknownOptions(plugin, definition, ['name', 'options', ...known]);
 }
 
 function noWatch(): never {

@@ -127,6 +127,7 @@ export {
   type PropagatorDefinition,
 } from './define.ts';
 export type { FollowedPiece, FollowPosition } from './followed-topic.ts';
+export type { HandlerDefaults } from './handler-defaults.ts';
 export type { Entries, KeyAccess } from './key-access.ts';
 export {
   DEFAULT_AHEAD_MS,
@@ -206,3 +207,4 @@ export type {
   WatchedZnode,
 } from './tree-access.ts';
 export type { HandlingOf, TypedHandler, TypedResult } from './typed-handler.ts';
+export { warnOfUnknownOptions } from './unknown-options.ts';

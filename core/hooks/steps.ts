@@ -14,6 +14,7 @@ import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
+import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyDeclarations } from './key-access.ts';
 import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
@@ -651,6 +652,8 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly stateless?: boolean;
   /** For handlers: the default `concurrency`. Default 1. */
   readonly concurrency?: number | undefined;
+  /** For handlers: defaults for more of the pipeline's settings. */
+  readonly defaults?: HandlerDefaults | undefined;
   /** For handlers: enables state and timers for each key. A schema also validates the state. Default: no state. */
   readonly state?: StandardSchema | true | undefined;
   /** For handlers: enables `onFailure`. Default false. */

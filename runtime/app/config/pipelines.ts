@@ -8,11 +8,12 @@
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
-import { type HandlingLimits, type Limits, NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
+import { NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
+import { definableSettings, limitOf } from '../../events/pipeline/config/handler-defaults.ts';
 import { stepOf } from '../../events/pipeline/config/inline-plugin.ts';
 import {
   type Config,
@@ -20,7 +21,6 @@ import {
   HANDLING_SETTINGS,
   type HandlerConfig,
   type HandlingConfig,
-  type LIMIT_SETTINGS,
   NO_STEP,
   PIPELINE_SETTINGS,
   type PipelineConfig,
@@ -243,19 +243,16 @@ function completePipeline(given: PipelineValues, propagator: StepConfig): Pipeli
 function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingValues): HandlerConfig | null {
   const step = stepOf(given, `${name}/handler`);
   if (step === null || given === null || given === undefined) return null;
-  const { concurrency, order, timeoutMs, memoryMiB, idleMs } = complete(HANDLER_SETTINGS, given);
+  const { concurrency, order, memoryMiB, idleMs } = complete(HANDLER_SETTINGS, given);
   return {
     ...step,
     ...handlingOf({ ...batchMax, ...given }),
     threads: given.threads ?? (step.inline === undefined ? 1 : 0),
     concurrency,
     order,
-    timeoutMs,
     memoryMiB,
     idleMs,
-    limits: limitsOf(given.limits),
-    priorities: given.priorities === true,
-    ...(typeof given.limiter === 'string' && { limiter: given.limiter }),
+    ...definableSettings(given),
   };
 }
 
@@ -268,24 +265,6 @@ function handlingOf(given: HandlingValues): HandlingConfig {
     limits: NO_LIMITS,
     priorities: false,
   };
-}
-
-type LimitValues = Written<typeof LIMIT_SETTINGS>;
-
-function limitsOf(
-  given: LimitValues & { readonly perKey?: LimitValues; readonly perTenant?: LimitValues } = {},
-): HandlingLimits {
-  return {
-    ...limitOf(given),
-    perKey: limitOf(given.perKey),
-    ...(given.perTenant && { perTenant: limitOf(given.perTenant) }),
-  };
-}
-
-/** The default burst is the number of events of one second. */
-function limitOf({ concurrent = null, perSecond = null, burst }: LimitValues = {}): Limits {
-  const rate = perSecond === null ? null : { perSecond, burst: burst ?? Math.max(1, Math.floor(perSecond)) };
-  return { concurrent, rate };
 }
 
 function* handlerProblems({ topic, handler, handling }: PipelineConfig): Iterable<Problem> {

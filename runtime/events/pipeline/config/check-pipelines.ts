@@ -24,6 +24,7 @@ import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
+import { withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
 import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
 
@@ -63,7 +64,10 @@ interface HandlerFactory {
   /** The plugin's name for it, even if the configuration has a path. */
   readonly name: string;
   readonly plugin: string;
+  /** With the defaults of its definition. */
   readonly config: HandlerConfig;
+  /** The defaults that cannot apply. */
+  readonly warnings: readonly string[];
   /** From the configuration, or else from the plugin. */
   readonly concurrency: number;
   readonly hasState: boolean;
@@ -122,10 +126,7 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
       const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
       if (step !== null) operators.push(step);
     }
-    const handler =
-      to === null
-        ? null
-        : await checkHandler(options, to, { key: `${key}.handler`, pipeline: pipeline.name }, problems);
+    const handler = to === null ? null : await checkHandler(options, to, { key: `${key}.handler`, pipeline }, problems);
     if (handler?.hasState === true && pipeline.operators.length > 0) {
       const expected = '"key": after operators, a handler with state needs the order of its keys';
       problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
@@ -134,7 +135,11 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
       const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
       problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: 'memory' });
     }
-    if (propagator !== null) checked.push({ config: pipeline, generator, propagator, operators, handler });
+    const applied =
+      handler === null || handler.config === to
+        ? pipeline
+        : { ...pipeline, handler: handler.config, handling: handler.config };
+    if (propagator !== null) checked.push({ config: applied, generator, propagator, operators, handler });
   }
   loader.hooks.seal();
   // Many topics can have one propagator, and so one problem.
@@ -145,6 +150,11 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
     return propagator === null ? [] : { name, pipeline: pipeline?.name ?? null, use: step.use, propagator, purpose };
   });
   return { pipelines: checked, topics };
+}
+
+/** The configuration with the defaults of the handlers' definitions. A reload compares these. */
+export function appliedConfig(config: Config, { pipelines }: CheckedConfig): Config {
+  return { ...config, pipelines: pipelines.map((checked) => checked.config) };
 }
 
 export function lostStateWarning(topic: string): string {
@@ -201,15 +211,20 @@ async function checkStep<Step>(
 
 async function checkHandler(
   assemble: AssembleOptions,
-  config: HandlerConfig,
-  { key, pipeline: pipelineName }: { readonly key: string; readonly pipeline: string },
+  given: HandlerConfig,
+  { key, pipeline: { name: pipelineName, operators } }: { readonly key: string; readonly pipeline: PipelineConfig },
   problems: ConfigProblem[],
 ): Promise<HandlerFactory | null> {
   const { loader, origin, directory, seams, wrapHandler = (_, handler) => handler } = assemble;
-  const step = await checkStep(assemble, loader.hooks.handler, config, key, problems);
+  const step = await checkStep(assemble, loader.hooks.handler, given, key, problems);
   const source = step === null ? undefined : loader.plugins.get(step.plugin)?.source;
   if (step === null || source === undefined) return null;
   const { name, plugin, recipe } = step;
+  const limiters = Object.keys(assemble.config.limiters ?? {});
+  const { config, warnings } = withDefaults(given, recipe.defaults, {
+    limiters,
+    isAfterOperators: operators.length > 0,
+  });
   const { threads, timeoutMs, memoryMiB } = config;
   const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
   const state = recipe.state ?? null;
@@ -229,14 +244,8 @@ async function checkHandler(
       const warning = heapFlagWarning(memoryMiB);
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
       const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
-      return poolHost(
-        config,
-        { source, name, options: config.options, ...place },
-        {
-          log: namedLog(log, `handler ${name}`),
-          watch: context.watch,
-        },
-      );
+      const services = { log: namedLog(log, `handler ${name}`), watch: context.watch };
+      return poolHost(given, { source, name, options: config.options, ...place }, services);
     }
     const watches = new HandlerWatches(context.watch, { log: namedLog(log, `handler ${name}`), clock });
     const create: typeof recipe.create = (options, own) =>
@@ -272,7 +281,7 @@ async function checkHandler(
     const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
     return new SlotRunner({ ...config, ...facts, ...inline, host, log, contextsOf, startTimer });
   };
-  return { name, plugin, config, ...facts, view: recipe.view, open };
+  return { name, plugin, config, warnings, ...facts, view: recipe.view, open };
 }
 
 /** Null unless `perKey.concurrent` promises more than it can do. */

@@ -92,6 +92,7 @@ function handlerWarnings(
     const losesState = handler.hasState && propagator.name === 'memory';
     return [
       ...warn('state-in-memory', 'propagator', losesState ? lostStateWarning(config.topic) : null),
+      ...handler.warnings.flatMap((message) => warn('ignored-option', 'handler', message)),
       ...warn('one-per-key', 'handler.limits.perKey.concurrent', perKeyWarning(handler)),
     ];
   });

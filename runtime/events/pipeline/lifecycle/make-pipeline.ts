@@ -349,7 +349,7 @@ async function makeSink(
     throw new PluginError(plugin, hook, new Error(why));
   }
   const warning = checked.handler && perKeyWarning(checked.handler);
-  if (warning) seams.log.warn(warning);
+  for (const text of [warning ?? [], checked.handler?.warnings ?? []].flat()) seams.log.warn(text);
   const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
   const sink = new Sink({
     pipeline,

@@ -8,6 +8,7 @@ import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
+import { appliedConfig } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
 import { DEAD_LETTERS_MAX } from '../dead-letters/dead-letters.ts';
 import { type OwnSelection, type RedriveOptions, type RedriveReport, redrive } from '../dead-letters/redrive.ts';
@@ -77,7 +78,8 @@ export class Maintenance {
     const { seams, directory, znodes, topics } = this.#running.services;
     const place = { origin, directory, seams, znodes, partitionCountOf: topics.partitionCountOf };
     const wanted = await this.#running.catalog.withStoredNames(config, origin);
-    const plan = await planReload({ running: this.#running.config, wanted, loaded: this.#running.loader, ...place });
+    const running = appliedConfig(this.#running.config, this.#running.checked);
+    const plan = await planReload({ running, wanted, loaded: this.#running.loader, ...place });
     const { refusals, warnings } = await this.#running.catalog.check(wanted, 'reload');
     return { ...plan, refusals: [...plan.refusals, ...refusals], ...(warnings.length === 0 ? {} : { warnings }) };
   }

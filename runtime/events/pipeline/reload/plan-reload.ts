@@ -9,7 +9,7 @@ import { codeOf, type Plan, plan } from '../../../../core/events/plan/plan.ts';
 import { NEVER } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
-import { type CheckedConfig, type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
+import { appliedConfig, type CheckedConfig, type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
 import { type LoadedPlugin, mainThreadLoader, type PluginLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
@@ -38,7 +38,8 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
     edited.filter((plugin) => !loaded.isLasting(plugin)),
     checked.pipelines,
   );
-  const todo = plan({ running, wanted, changeable: changeableOf(checked), edited: restarted, partitionCountOf });
+  const both = { running, wanted: appliedConfig(wanted, checked) };
+  const todo = plan({ ...both, changeable: changeableOf(checked), edited: restarted, partitionCountOf });
   const lasting = edited.filter((plugin) => loaded.isLasting(plugin));
   const stays = lasting.map((plugin) => codeOf(loader.plugins.get(plugin)?.specifier ?? plugin));
   return { ...todo, restart: [...todo.restart, ...stays] };

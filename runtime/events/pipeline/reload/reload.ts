@@ -16,7 +16,7 @@ import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.t
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
-import { type CheckedConfig, type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
+import { appliedConfig, type CheckedConfig, type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
 import { admitted } from '../lifecycle/catalog-access.ts';
 import { emptyPipeline, type PipelineServices } from '../lifecycle/make-pipeline.ts';
@@ -94,7 +94,8 @@ export class Reload {
     const checked = await this.#check();
     const edited = usesOf(editedPlugins(before, loader.plugins), checked.pipelines);
     const { partitionCountOf } = services.topics;
-    const todo = plan({ running: config, wanted, changeable: changeableOf(checked), edited, partitionCountOf });
+    const both = { running: appliedConfig(config, old), wanted: appliedConfig(wanted, checked) };
+    const todo = plan({ ...both, changeable: changeableOf(checked), edited, partitionCountOf });
     if (todo.refusals.length > 0) throw new ConfigError(todo.refusals.map((refusal) => this.#problem(refusal)));
     await this.#openSchemas(false);
     const info = { pipelines: checked.pipelines.map(({ config: { name } }) => name) };
