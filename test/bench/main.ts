@@ -2,6 +2,7 @@
 
 import { backupBench } from './backup-bench.ts';
 import { clientBench } from './client-bench.ts';
+import { commitsBench } from './commits-bench.ts';
 import { entriesBench } from './entries-bench.ts';
 import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
@@ -29,6 +30,7 @@ const BENCHES = {
   profile: profileBench,
   handlers: handlersBench,
   keys: keysBench,
+  commits: commitsBench,
   timeline: timelineBench,
   streams: streamsBench,
   entries: entriesBench,
