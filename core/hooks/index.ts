@@ -97,6 +97,7 @@ export {
 } from '../kit/fields.ts';
 export { parseJson } from '../kit/json-text.ts';
 export { largeBytesOf } from '../kit/large-bytes.ts';
+export type { CacheAccount } from '../kit/memory-budget.ts';
 export { pemText } from '../kit/pem-text.ts';
 // Partitioning strategies for propagators.
 export { assignBounded, LOAD_SLACK, type LoadQuestion, loadLimit } from '../kit/placement/bounded-load.ts';

@@ -12,6 +12,7 @@ import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
 import type { GeneratorRequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
+import type { CacheAccount } from '../kit/memory-budget.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
@@ -135,6 +136,8 @@ export interface HandlerContext extends StepContext {
    * @throws RangeError for an invalid path
    */
   readonly watch: WatchZnode;
+  /** Keeps a cache of yours within the memory budget of its thread. The runtime always passes it. */
+  readonly cache?: CacheAccount;
 }
 
 /** Lets a propagator learn that a process has died before its broker notices. */

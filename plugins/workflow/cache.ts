@@ -5,15 +5,13 @@
  * process, it has not, and is read and replayed again.
  */
 
-import { type Entries, EvictingBudget, SerialQueue } from '../../core/hooks/index.ts';
+import { type CacheAccount, type Entries, SerialQueue } from '../../core/hooks/index.ts';
 import type { Replay, RunServices } from './replay.ts';
 import { Run, type RunHead, type StoredStep } from './run.ts';
 import type { WorkflowRun } from './run-state.ts';
 import { startReplay } from './start-replay.ts';
+import { heapBytesOf } from './values.ts';
 import { upgrade } from './view.ts';
-
-/** Estimates. One run counts for an eighth at most: otherwise two large ones would evict each other at every step. */
-const BYTES = { all: 128 << 20, run: 32 << 10, step: 1500, runMax: 16 << 20 } as const;
 
 export class CachedRun {
   readonly run: Run;
@@ -56,10 +54,11 @@ export class RunCache {
   /** By key and token: the reads that tasks share after a restart. */
   readonly #reads = new Map<string, Promise<CachedRun>>();
   readonly #running = new Map<string, Set<RunningAttempt>>();
-  readonly #budget = new EvictingBudget<string>(BYTES.all, (key) => this.#runs.delete(key));
+  readonly #account: CacheAccount | undefined;
 
-  constructor(servicesOf: (key: string) => RunServices) {
+  constructor(servicesOf: (key: string) => RunServices, account: CacheAccount | undefined) {
     this.#servicesOf = servicesOf;
+    this.#account = account;
   }
 
   peek(key: string): Run | undefined {
@@ -103,7 +102,7 @@ export class RunCache {
     return this.#running.get(key) ?? [];
   }
 
-  /** Keeps the key's run from being evicted. @returns what to call once the attempt has ended or is aborted */
+  /** Keeps the key's run from being evicted: the runtime counts it as work meanwhile. @returns what to call once the attempt has ended or is aborted */
   noteRunning(key: string, attempt: RunningAttempt): () => void {
     const attempts = this.#running.get(key) ?? new Set();
     this.#running.set(key, attempts.add(attempt));
@@ -116,7 +115,7 @@ export class RunCache {
 
   #weigh(key: string): void {
     const run = this.peek(key);
-    if (run === undefined || this.#running.has(key)) return this.#budget.release(key);
-    this.#budget.hold(key, Math.min(BYTES.run + BYTES.step * run.steps.size + 2 * run.head.bytes, BYTES.runMax));
+    if (run === undefined || this.#running.has(key)) return this.#account?.release(key);
+    this.#account?.hold(key, heapBytesOf(run.head), () => this.#runs.delete(key));
   }
 }

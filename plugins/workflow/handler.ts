@@ -53,7 +53,10 @@ export class WorkflowHandler {
   constructor(workflow: Workflow, context: HandlerContext) {
     this.#workflow = workflow;
     this.#context = context;
-    this.#cache = new RunCache((key) => ({ workflow, key, log: context.log, warn: this.#warn.bind(this, key) }));
+    this.#cache = new RunCache(
+      (key) => ({ workflow, key, log: context.log, warn: this.#warn.bind(this, key) }),
+      context.cache,
+    );
     catchRejections();
   }
 

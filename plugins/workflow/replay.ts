@@ -6,6 +6,7 @@
  */
 
 import { nextTick } from 'node:process';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
 import { AwaitedPromise, PromiseUse } from './awaited.ts';
 import { type RunContext, StepError, type StepRetry } from './context.ts';
@@ -84,6 +85,8 @@ export abstract class Request implements StepName {
   }
 }
 
+/** A long replay lets the host's requests in between. */
+const STEPS_PER_TURN = 250;
 const NEVER = (): Promise<never> => new Promise(() => {});
 
 export class Replay {
@@ -111,6 +114,7 @@ export class Replay {
   /** By the id of the first with its name. */
   readonly #latest = new Map<string, Request>();
   #isRunning = false;
+  #continued = 0;
   #hasProgressed = false;
   /** What items of `map` have thrown, if the first did so at a point that the run had passed. */
   #itemFaults: Set<unknown> | undefined;
@@ -283,6 +287,7 @@ export class Replay {
     act();
     await new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));
     this.#isRunning = false;
+    if (++this.#continued % STEPS_PER_TURN === 0) await nextTurn();
   }
 }
 

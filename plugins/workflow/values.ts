@@ -89,3 +89,8 @@ function lostIn(value: unknown): string | null {
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
   return type === 'Object' ? null : `of type ${type}`;
 }
+
+/** Estimates the memory of a suspended run. Parsed JSON takes about three times its text, and `run` has a copy of each value. */
+export function heapBytesOf({ bytes, order }: { readonly bytes: number; readonly order: number }): number {
+  return (32 << 10) + 750 * order + 6 * bytes;
+}

@@ -9,7 +9,7 @@ import { isRetried } from './retry.ts';
 import { byOrder, Run, type RunHead, type StoredEvent, type StoredStart, type StoredStep, taskNameOf } from './run.ts';
 import { issueInRun } from './run-schema.ts';
 import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from './run-state.ts';
-import { copyOf, sizeOf } from './values.ts';
+import { copyOf, heapBytesOf, sizeOf } from './values.ts';
 
 /** Characters that are shown: all of a run that one state could hold. */
 const SHOWN_MAX = { all: 256 * 1024, early: 64 * 1024 } as const;
@@ -30,6 +30,8 @@ const STEP = [
 ] as const;
 
 export const RUN_VIEW: StateView = {
+  bytesOf: (state) => (isHead(state) ? heapBytesOf(state) : 0),
+
   show(state, key) {
     if (!isHead(state) && issueInRun(state) !== null) return state;
     const run = isHead(state) ? show(state, key) : (state as WorkflowRun);

@@ -36,7 +36,7 @@ export interface ViewedTask {
   readonly unavailableSinceMs: number | undefined;
 }
 
-/** Translates between what a handler stores and what programs see. Both methods are synchronous, and run on the main thread. */
+/** Translates between what a handler stores and what programs see. Its methods are synchronous, and run on the main thread. */
 export interface StateView {
   /** Returns the JSON that `stateOf`, `stateOf$`, `states` and `ifState` see, for a key that has a state. Keep it below 256 KiB. */
   show(state: unknown, key: ViewedKey): unknown;
@@ -45,6 +45,8 @@ export interface StateView {
    * precedence. Throw to refuse the change.
    */
   store(shown: unknown, key: ViewedKey): KeyChange;
+  /** Estimates the memory that a call for this key takes, with the entries that it reads. Fewer large keys then run at once. */
+  bytesOf?(state: unknown): number;
 }
 
 export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored: StoredEntries): ViewedKey {

@@ -13,6 +13,7 @@ import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts
 import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { loadCallContexts } from '../handler/call-contexts.ts';
@@ -248,8 +249,9 @@ async function checkHandler(
       return poolHost(given, { source, name, options: config.options, ...place }, services);
     }
     const watches = new HandlerWatches(context.watch, { log: namedLog(log, `handler ${name}`), clock });
+    const cache = threadBudget.cacheAccount();
     const create: typeof recipe.create = (options, own) =>
-      watches.load((watch) => recipe.create(options, { ...own, watch }));
+      watches.load((watch) => recipe.create(options, { ...own, watch, cache }));
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
     return new InlineHost({
@@ -259,6 +261,7 @@ async function checkHandler(
       timeoutMs,
       startTimer,
       watches,
+      cache,
     });
   };
   const facts = {

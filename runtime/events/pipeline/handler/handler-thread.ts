@@ -18,6 +18,7 @@ import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import { CauseLog, logPluginErrors } from '../../shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
@@ -182,7 +183,7 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
     port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
   );
   const handler = await new HandlerWatches(relayed, context).load((watch) =>
-    recipe.create(checked, { ...context, watch }),
+    recipe.create(checked, { ...context, watch, cache: threadBudget.cacheAccount() }),
   );
   return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock };
 }

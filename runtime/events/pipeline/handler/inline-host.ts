@@ -23,6 +23,7 @@ interface InlineOptions {
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;
   readonly watches?: HandlerWatches;
+  readonly cache?: { close(): void };
 }
 
 export class InlineHost implements HandlerHost {
@@ -50,6 +51,7 @@ export class InlineHost implements HandlerHost {
 
   async #closeHandler(): Promise<void> {
     this.#options.watches?.close();
+    this.#options.cache?.close();
     await inEmptyContext(() => (this.#slots ?? this.#options.loaded.handler).close?.());
   }
 

@@ -1,0 +1,121 @@
+/**
+ * The memory that one thread spends on caches and on work in flight, for all its pipelines together (E370).
+ *
+ * Work goes first, and caches get what it leaves. Sizes are estimates, and the host uses the same heap. So the budget also gets the
+ * measured use, and caches give way once that is high, whoever has caused it.
+ */
+
+/** Of the thread's limit. */
+const SHARE = { all: 0.4, work: 0.25, caches: 0.25, cachesMin: 1 / 256 } as const;
+/** A large heap is the host's: more than this would only make its collections slower. */
+const CACHES_BYTES_MAX = 256 << 20;
+/** V8 collects at the latest halfway between what is alive and its limit, so garbage alone does not fill this much. */
+export const HIGH_USE = 0.7;
+
+/** Counts what you cache towards the memory budget of your thread. */
+export interface CacheAccount {
+  /** Call it at each use of an item. Once memory is needed, the items that were unused longest get a call of `evict`, and must go. */
+  hold(key: string, bytes: number, evict: () => void): void;
+  /** Stops counting an item, without a call of `evict`. */
+  release(key: string): void;
+}
+
+/** The bytes that one user has in flight. It costs nothing while they are 0. */
+export interface WorkAccount {
+  bytes: number;
+  /** What it may add. It always gets an equal part of the budget, so work that is stuck elsewhere cannot stop it. */
+  readonly room: number;
+}
+
+interface CachedItem {
+  readonly bytes: number;
+  readonly evict: () => void;
+}
+
+export class MemoryBudget {
+  readonly limitBytes: number;
+  readonly bytesMax: number;
+  readonly workBytesMax: number;
+  workBytes = 0;
+  cachedBytes = 0;
+  evictions = 0;
+  readonly #cachesBytesMax: number;
+  readonly #measure: () => number;
+  /** In the order of their last use. */
+  readonly #cached = new Set<CachedItem>();
+  #busyAccounts = 0;
+
+  /** @param measure  returns the share of the limit that is in use, garbage included */
+  constructor(limitBytes: number, measure: () => number) {
+    this.limitBytes = limitBytes;
+    this.bytesMax = SHARE.all * limitBytes;
+    this.workBytesMax = SHARE.work * limitBytes;
+    this.#cachesBytesMax = Math.min(SHARE.caches * limitBytes, CACHES_BYTES_MAX);
+    this.#measure = measure;
+  }
+
+  /** Set its bytes to 0 when you are done. @param usefulBytes  where more would gain no speed */
+  workAccount(usefulBytes = Infinity): WorkAccount {
+    const budget = this;
+    let own = 0;
+    return {
+      get bytes() {
+        return own;
+      },
+      set bytes(bytes) {
+        budget.#busyAccounts += Math.sign(bytes) - Math.sign(own);
+        budget.workBytes += bytes - own;
+        own = bytes;
+        if (budget.workBytes + budget.cachedBytes > budget.bytesMax) budget.trim();
+      },
+      get room() {
+        const part = budget.workBytesMax / (budget.#busyAccounts + Number(own === 0));
+        return Math.min(usefulBytes - own, Math.max(part - own, budget.workBytesMax - budget.workBytes));
+      },
+    };
+  }
+
+  cacheAccount(): CacheAccount & { close(): void } {
+    const items = new Map<string, CachedItem>();
+    let isClosed = false;
+    const release = (key: string): void => {
+      const item = items.get(key);
+      if (item === undefined) return;
+      items.delete(key);
+      this.#cached.delete(item);
+      this.cachedBytes -= item.bytes;
+    };
+    const hold = (key: string, bytes: number, onEvicted: () => void): void => {
+      if (!(bytes >= 0)) throw new RangeError(`expected a number of bytes, found ${bytes}`);
+      if (isClosed) return;
+      const evict = (): void => {
+        release(key);
+        onEvicted();
+      };
+      // Otherwise two large items would evict each other at every use. The measured use covers the rest.
+      const item = { bytes: Math.ceil(Math.min(bytes, this.#cachesBytesMax / 4)), evict };
+      release(key);
+      items.set(key, item);
+      this.#cached.add(item);
+      this.cachedBytes += item.bytes;
+      this.trim();
+    };
+    const close = (): void => {
+      isClosed = true;
+      for (const key of items.keys()) release(key);
+    };
+    return { hold, release, close };
+  }
+
+  /** Evicts what does not fit, except the item that was used last. */
+  trim(): void {
+    const left = Math.max(this.bytesMax - this.workBytes, this.#cachesBytesMax / 2);
+    const max = this.#measure() > HIGH_USE ? SHARE.cachesMin * this.limitBytes : Math.min(this.#cachesBytesMax, left);
+    if (this.cachedBytes <= max) return;
+    for (const oldest of this.#cached) {
+      if (this.cachedBytes <= max || this.#cached.size === 1) return;
+      this.evictions += 1;
+      oldest.evict();
+    }
+  }
+}
