@@ -87,6 +87,8 @@ export interface StepContext {
   readonly tree?: TreeAccess;
   /** See `HandlerContext`. Absent when pipelines run without an ensemble. */
   readonly watch?: WatchZnode;
+  /** For handlers: keeps a cache of yours within the memory budget of its thread. Absent for other steps. */
+  readonly cache?: CacheAccount;
   /**
    * For generators whose senders wait for a response. Returns, for each event, why the topic will never accept it (a
    * schema violation, for example), or null if it is acceptable. If you yield a rejected event anyway, it becomes a
@@ -136,8 +138,6 @@ export interface HandlerContext extends StepContext {
    * @throws RangeError for an invalid path
    */
   readonly watch: WatchZnode;
-  /** Keeps a cache of yours within the memory budget of its thread. The runtime always passes it. */
-  readonly cache?: CacheAccount;
 }
 
 /** Lets a propagator learn that a process has died before its broker notices. */
