@@ -22,6 +22,7 @@ import {
   checked,
   defineGenerator,
   fields,
+  flag,
   json,
   number,
   optional,
@@ -29,6 +30,7 @@ import {
   text,
   timeZone,
 } from 'threadkeeper/plugin';
+import { tickKey } from './tick-key.ts';
 
 /** The longest single wait, so that a clock that was set is noticed, and because timers of Node.js end at 2^31 ms. */
 const WAIT_MS_MAX = 60_000;
@@ -44,6 +46,10 @@ const options = fields({
   timezone: timeZone(),
   /** Type of the events. */
   type: text('cron'),
+  /** Key of the events, which a handler with state needs. By default, they have no key. */
+  key: optional(text()),
+  /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. */
+  keyPerTick: flag(false),
   /** The data of each event. */
   data: json(),
   /** Maximum number of missed runs to emit, counted back from the latest. */
@@ -55,7 +61,10 @@ const options = fields({
 export default defineGenerator({
   name: 'cron',
   options,
-  generate({ schedule, timezone, type, data, count, catchUp }, { clock, log, signal, checkpoint, standbySince }) {
+  generate(
+    { schedule, timezone, type, data, count, catchUp, ...keys },
+    { clock, log, signal, checkpoint, standbySince },
+  ) {
     const calendar = new Calendar(new Cron(schedule, { timezone, paused: true }), clock);
     const hasCheckpoints = standbySince !== undefined || catchUp > 0;
     const before = hasCheckpoints ? reachedBy(checkpoint, clock.now()) : NOTHING;
@@ -88,7 +97,8 @@ export default defineGenerator({
         made += 1;
         calendar.fired(due);
         const lastMs = due.getTime();
-        const event = { type, time: due.toISOString(), ...(data === null ? {} : { data }) };
+        const time = due.toISOString();
+        const event = { type, time, ...tickKey(keys, time), ...(data === null ? {} : { data }) };
         yield hasCheckpoints ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
         from = readClocks(clock);
         const isOwed = (calendar.after(lastMs) ?? Infinity) <= Math.min(owedMs, from.nowMs);

@@ -5,9 +5,16 @@
  *
  * An event's data is `{ "tick": n }`, counted from 1. Ticks are skipped while the topic is full. That leaves a gap in `tick`, and the first
  * gap is logged. Changing the system clock changes the events' times, but not the interval.
+ *
+ * An interval of 10 seconds or more continues through restarts, if the ensemble stores its data on disk. If ticks were due in the
+ * meantime, the latest one fires at once. `tick` and `count` begin again with each start.
  */
 
-import { defineGenerator, fields, number, optional, text } from 'threadkeeper/plugin';
+import { defineGenerator, fields, flag, number, optional, text } from 'threadkeeper/plugin';
+import { tickKey } from './tick-key.ts';
+
+/** A checkpoint costs a transaction for each tick, and a restart hardly delays a shorter interval. */
+const DURABLE_MS_MIN = 10_000;
 
 const options = fields({
   /** Milliseconds between events. */
@@ -16,6 +23,8 @@ const options = fields({
   type: text('tick'),
   /** Key of the events, which a handler with state needs. By default, they have no key. */
   key: optional(text()),
+  /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. */
+  keyPerTick: flag(false),
   /** Stop after this many events. By default, never stop. */
   count: optional(number({ min: 1, whole: true })),
 });
@@ -23,9 +32,14 @@ const options = fields({
 export default defineGenerator({
   name: 'interval',
   options,
-  async *generate({ everyMs, type, key, count }, { clock, signal, log }) {
-    const startMs = clock.elapsedMs();
-    const keyed = key === null ? {} : { partitionkey: key };
+  async *generate({ everyMs, type, count, ...keys }, { clock, signal, log, checkpoint }) {
+    const isDurable = everyMs >= DURABLE_MS_MIN;
+    const sinceMs = sinceMsIn(checkpoint);
+    const passedMs = isDurable && sinceMs !== null ? Math.max(0, clock.now() - sinceMs) : 0;
+    const missed = Math.max(0, Math.floor(passedMs / everyMs) - 1);
+    const startMs = clock.elapsedMs() - passedMs + missed * everyMs;
+    if (missed > 0) log.info(`interval: skipped ${missed} ticks while it was not running`);
+    if (isDurable && passedMs === 0) yield { events: [], checkpoint: { sinceMs: clock.now() } };
     let made = 0;
     let hasSkipped = false;
     for (let tick = 1; count === null || made < count; tick += 1) {
@@ -39,8 +53,16 @@ export default defineGenerator({
       const dueMs = startMs + tick * everyMs;
       await clock.wait(Math.max(0, dueMs - clock.elapsedMs()), signal);
       made += 1;
-      const lateMs = clock.elapsedMs() - dueMs;
-      yield { type, ...keyed, time: new Date(clock.now() - lateMs).toISOString(), data: { tick } };
+      const atMs = clock.now() - (clock.elapsedMs() - dueMs);
+      const time = new Date(atMs).toISOString();
+      const event = { type, ...tickKey(keys, time), time, data: { tick } };
+      yield isDurable ? { events: [event], checkpoint: { sinceMs: made === count ? null : atMs } } : event;
     }
   },
 });
+
+/** When the current interval began, in wall time. Null if none has. */
+function sinceMsIn(checkpoint: unknown): number | null {
+  const isOwn = typeof checkpoint === 'object' && checkpoint !== null && 'sinceMs' in checkpoint;
+  return isOwn && typeof checkpoint.sinceMs === 'number' ? checkpoint.sinceMs : null;
+}
