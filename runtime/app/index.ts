@@ -39,6 +39,7 @@ export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.t
 export { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-letters/redrive.ts';
 export type { TimelineOptions } from '../events/pipeline/keys/timelines.ts';
+export type { PauseOptions } from '../events/pipeline/lifecycle/pauses.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
 export type {
   LimiterStatus,

@@ -24,6 +24,7 @@ import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import type { RedriveOptions } from '../../events/pipeline/dead-letters/redrive.ts';
 import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
+import type { PauseOptions } from '../../events/pipeline/lifecycle/pauses.ts';
 import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
@@ -81,18 +82,19 @@ export abstract class Operations {
 
   /**
    * Stops taking new events; running handlers finish. Resolves once the pause is stored: it lasts through restarts, until `resume`.
+   * With `{ only: 'tasks' }`, no task or step starts, but events, timers and cancels are still handled.
    * @throws RangeError for an unknown pipeline
    *
    * @example
    * await topology.pause('ship');
    * (await topology.statusOf('ship')).state; // → 'paused'
    */
-  async pause(pipeline: string): Promise<void> {
-    await this.perform('pause', { pipeline });
+  async pause(pipeline: string, options?: PauseOptions): Promise<void> {
+    await this.perform('pause', { pipeline, only: options?.only });
   }
 
   /**
-   * Resumes a paused or drained pipeline, and resolves once that is stored.
+   * Resumes a paused or drained pipeline and its tasks, and resolves once that is stored.
    * @throws RangeError for an unknown pipeline, and during a move
    *
    * @example

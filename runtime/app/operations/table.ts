@@ -9,7 +9,7 @@
 import { parseLabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
-import { flag, json, list, number, optional, text, textLike } from '../../../core/kit/fields.ts';
+import { flag, json, list, number, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
 import { change, type Feed, feed, type Operation, read } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
 
@@ -45,7 +45,10 @@ const operations = {
     throw new RangeError(`there is no pipeline ${pipeline} (pipelines: ${names})`);
   }),
 
-  pause: change({ pipeline }, { inStop: 'repeats', run: ({ pipeline }, { pipelines }) => pipelines.pause(pipeline) }),
+  pause: change(
+    { pipeline, only: maybe(oneOf(['tasks'] as const)) },
+    { inStop: 'repeats', run: ({ pipeline, only }, { pipelines }) => pipelines.pause(pipeline, { only }) },
+  ),
 
   resume: change(
     { pipeline },

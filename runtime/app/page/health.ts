@@ -174,6 +174,7 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
 
 /** Events are still handled during an outage, because they only start the tasks. */
 function ofTasks({ tasks, recent, state }: PipelineFacts): readonly Finding[] {
+  if (tasks?.isPaused) return [warn('Tasks paused', 'no task or step starts until you resume it')];
   if (tasks?.lastRetry === undefined || tasks.waiting === 0 || state !== 'running') return [];
   const { detail, isUnavailable } = tasks.lastRetry;
   return isUnavailable || !recent.handled.slice(-2).some(Boolean) ? [warn('Tasks retrying', detail)] : [];

@@ -38,6 +38,7 @@ import { KeyOperations } from './keys/key-operations.ts';
 import type { TimelineOptions } from './keys/timelines.ts';
 import { type Admission, admitted, NO_CATALOG } from './lifecycle/catalog-access.ts';
 import { Lifecycle } from './lifecycle/lifecycle.ts';
+import type { PauseOptions } from './lifecycle/pauses.ts';
 import type { Pipeline } from './lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './lifecycle/running-pipelines.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './maintenance/maintenance.ts';
@@ -234,8 +235,8 @@ export class Pipelines {
    * restarts and reloads, until you resume the pipeline. Idempotent.
    * @returns a promise that resolves once the pause is stored, and so applies to all processes that share the pipeline
    */
-  pause(pipeline: string): Promise<void> {
-    return this.#lifecycle.pause(pipeline);
+  pause(pipeline: string, options?: PauseOptions): Promise<void> {
+    return this.#lifecycle.pause(pipeline, options);
   }
 
   /** Resumes a paused or drained pipeline. Idempotent. The promise settles as for `pause`. */

@@ -17,6 +17,7 @@ import type { Admission } from './catalog-access.ts';
 import { endPipelines } from './end-pipelines.ts';
 import { makePipeline, makeStages, type PipelineServices } from './make-pipeline.ts';
 import { openTopics } from './open-topics.ts';
+import type { PauseOptions } from './pauses.ts';
 import type { RunningPipelines } from './running-pipelines.ts';
 
 /** How long the drain of one pipeline takes at most. */
@@ -58,9 +59,13 @@ export class Lifecycle {
     await admission.record();
   }
 
-  pause(pipeline: string): Promise<void> {
-    this.#running.named(pipeline).pause();
-    return this.#storePause(pipeline, true);
+  pause(pipeline: string, { only }: PauseOptions = {}): Promise<void> {
+    const named = this.#running.named(pipeline);
+    if (only === undefined) named.pause();
+    else if (only !== 'tasks') throw new RangeError(`only: expected "tasks", found ${JSON.stringify(only)}`);
+    else if (named.stages.sink?.sink.tasks === null)
+      throw new RangeError(`pipeline ${pipeline} has no tasks to pause: leave out the option only`);
+    return this.#storePause(pipeline, true, { only });
   }
 
   resume(pipeline: string): Promise<void> {
@@ -73,9 +78,10 @@ export class Lifecycle {
   followPauses(data: Uint8Array | null): void {
     const { pauses } = this.#running.services;
     pauses.follow(data);
-    for (const { name, state } of this.#running.all()) {
-      const isPaused = pauses.has(this.#running.configOf(name).storedName);
-      if (isPaused !== (state === 'paused')) void (isPaused ? this.pause(name) : this.resume(name));
+    for (const pipeline of this.#running.all()) {
+      if (pauses.has(this.#running.configOf(pipeline.name).storedName)) pipeline.pause();
+      else if (pipeline.state === 'paused' && this.#running.lock.heldFor === null) pipeline.resume();
+      pipeline.stages.sink?.sink.tasks?.followPause();
     }
   }
 
@@ -170,9 +176,10 @@ export class Lifecycle {
   }
 
   /** A caller may ignore the promise, so its rejection is handled here too. */
-  #storePause(pipeline: string, isPaused: boolean): Promise<void> {
+  #storePause(pipeline: string, isPaused: boolean, options?: PauseOptions): Promise<void> {
     const { pauses, seams } = this.#running.services;
-    const stored = pauses.change(this.#running.configOf(pipeline).storedName, isPaused);
+    const stored = pauses.change(this.#running.configOf(pipeline).storedName, isPaused, options);
+    this.#running.named(pipeline).stages.sink?.sink.tasks?.followPause();
     stored.catch((error: unknown) => {
       const what = isPaused ? 'paused' : 'resumed';
       seams.log.warn(`${pipeline} is ${what} only in this process, and only until it ends: ${String(error)}`);

@@ -119,7 +119,8 @@ export function emptyPipeline({ config }: CheckedPipeline, topic: Topic, service
   if (pauses.has(storedName)) {
     pipeline.pause();
     seams.log.warn(`it starts paused, as it was left. To resume it: threadkeeper events resume ${name}`);
-  }
+  } else if (pauses.has(storedName, { only: 'tasks' }))
+    seams.log.warn(`its tasks are still paused. To resume them: threadkeeper events resume ${name}`);
   return pipeline;
 }
 
@@ -367,6 +368,7 @@ async function makeSink(
     replies: repliesOf(checked, topic, services),
     peers: peersOf(services),
     hasStreamReader: (key) => services.keyStates.get(pipeline)?.hasStreamReader(key) === true,
+    areTasksPaused: () => services.pauses.has(storedName, { only: 'tasks' }),
     timeline: new TimelineWriter(services.timeline, store),
     limiters: services.limiters,
     hooks,

@@ -12,6 +12,12 @@ import { jsonIn, updateJson, type Znodes } from '../../shared/znodes.ts';
 export const PAUSED_PATH = '/threadkeeper/paused';
 const CLOSE_MS = 1000;
 
+/** The options of `pause`. */
+export interface PauseOptions {
+  /** `tasks`: no task or step starts, but events, timers and cancels are still handled. Default: everything pauses. */
+  readonly only?: 'tasks' | undefined;
+}
+
 interface PausesOptions {
   readonly znodes: Znodes;
   readonly time: Seams;
@@ -20,7 +26,7 @@ interface PausesOptions {
 
 export class Pauses {
   readonly #options: PausesOptions;
-  /** By stored name. */
+  /** Stored names, and `<name>/tasks` where only those are paused. */
   #paused: ReadonlySet<string> = new Set();
   readonly #writes = new SerialQueue();
   /** The last write. */
@@ -30,8 +36,8 @@ export class Pauses {
     this.#options = options;
   }
 
-  has(storedName: string): boolean {
-    return this.#paused.has(storedName);
+  has(storedName: string, { only }: PauseOptions = {}): boolean {
+    return this.#paused.has(entryOf(storedName, only));
   }
 
   /** Waits while the ensemble is unavailable. */
@@ -44,11 +50,13 @@ export class Pauses {
     if (this.#writes.size === 0) this.#paused = namesIn(jsonIn(data));
   }
 
-  /** A pipeline was paused or resumed here. Resolves once that is durable. */
-  change(storedName: string, isPaused: boolean): Promise<void> {
-    if (this.has(storedName) === isPaused) return this.#writes.size > 0 ? this.#written : Promise.resolve();
+  /** A pipeline was paused or resumed here. A resume ends both kinds of pause. Resolves once that is durable. */
+  change(storedName: string, isPaused: boolean, { only }: PauseOptions = {}): Promise<void> {
+    const entries = isPaused ? [entryOf(storedName, only)] : [storedName, entryOf(storedName, 'tasks')];
+    if (entries.every((entry) => this.#paused.has(entry) === isPaused))
+      return this.#writes.size > 0 ? this.#written : Promise.resolve();
     const changed = (paused: ReadonlySet<string>): readonly string[] =>
-      [...paused].filter((name) => name !== storedName).concat(isPaused ? storedName : []);
+      [...paused].filter((entry) => !entries.includes(entry)).concat(isPaused ? entries : []);
     this.#paused = new Set(changed(this.#paused));
     this.#written = this.#writes.run(() =>
       updateJson({ ...this.#options, path: PAUSED_PATH }, (value) => changed(namesIn(value)).toSorted()),
@@ -60,6 +68,10 @@ export class Pauses {
   async untilWritten(): Promise<void> {
     if (this.#writes.size > 0) await Promise.race([this.#writes.settled(), pause(CLOSE_MS, undefined, { ref: false })]);
   }
+}
+
+function entryOf(storedName: string, only: PauseOptions['only']): string {
+  return only === undefined ? storedName : `${storedName}/${only}`;
 }
 
 function namesIn(value: unknown): ReadonlySet<string> {

@@ -88,6 +88,7 @@ interface SinkOptions {
   readonly replies: Replies;
   readonly peers: RequestPeers;
   readonly hasStreamReader: (key: string) => boolean;
+  readonly areTasksPaused: () => boolean;
   readonly timeline: TimelineWriter;
   readonly limiters: Limiters;
   readonly hooks: HookTable;
@@ -391,6 +392,8 @@ export class Sink implements IntakeReader {
       hasTimers: hasState,
       hasTasks: this.tasks !== null,
     });
+    // A pause may have come during the reload that has created this sink.
+    this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#keepTicking();
     this.onChange();
   }
@@ -501,7 +504,7 @@ export class Sink implements IntakeReader {
       this.inFlight > 0 ||
       intake.feed.hasBacklog ||
       !this.#isQuiet ||
-      (this.tasks?.isStopped === false && taskCountsOf(intake).open > 0) ||
+      (this.tasks?.isStopped === false && !this.tasks.isPaused && taskCountsOf(intake).open > 0) ||
       intake.loadingSinceMs !== null ||
       intake.feed.waitMs(instantOf(seams.clock)) === 0 ||
       (hasState && this.#scheduler.counts.overdue > 0 && (this.#scheduler.timers.hasReleased || intake.hasRoom));

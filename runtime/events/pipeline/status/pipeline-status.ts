@@ -21,6 +21,8 @@ export interface TasksStatus {
   readonly requests?: number;
   /** Why tasks wait, or why requests cannot get their replies. Otherwise null. */
   readonly reason: string | null;
+  /** True after a `pause` with `only: 'tasks'`. Otherwise absent. */
+  readonly isPaused?: boolean;
   /** The task whose attempt has failed last, until that task ends. `isUnavailable`: it has thrown an `UnavailableError`. */
   readonly lastRetry?: { readonly detail: string; readonly isUnavailable: boolean };
   /** Outcomes that wait for `onTask`. */

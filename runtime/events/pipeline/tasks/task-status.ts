@@ -45,14 +45,16 @@ export function taskStatusOf(
       ended: ended + outcomes.held,
       ...attempts.counts,
       reason,
+      ...(tasks.isPaused && { isPaused: true }),
       ...(attempts.lastRetry && { lastRetry: attempts.lastRetry }),
       ...(requests > 0 && { requests }),
     },
   };
 }
 
-function reasonToWait({ attempts, outcomes, queue }: Tasks, isPaused: boolean): string {
+function reasonToWait({ attempts, outcomes, queue, isPaused: arePaused }: Tasks, isPaused: boolean): string {
   if (isPaused) return 'the pipeline is paused';
+  if (arePaused) return 'its tasks are paused';
   if (attempts.hasSuspect) return 'a thread or the process has ended repeatedly, so tasks run one at a time';
   if (attempts.isStaggered) return 'a thread or the process has ended repeatedly, so tasks start a few at a time';
   if (outcomes.isFull) return 'earlier outcomes are not committed yet';

@@ -50,6 +50,7 @@ interface TasksOptions {
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
   readonly hasStreamReader: (key: string) => boolean;
+  readonly areTasksPaused: () => boolean;
   readonly commits: Pick<Commits, 'add'>;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -67,6 +68,8 @@ export class Tasks {
   readonly overdueRequests = new Map<string, string>();
   /** The stop's time is over. */
   isStopped = false;
+  /** No task starts, although the pipeline may run. */
+  isPaused: boolean;
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
   readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
@@ -99,6 +102,7 @@ export class Tasks {
       new DueCursors((home, range) => this.#read((index) => index.timed(kind, home, range)));
     this.#options = options;
     this.#records = records;
+    this.isPaused = options.areTasksPaused();
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
     this.parts = [outcomes, records];
     this.queue = queue;
@@ -159,7 +163,7 @@ export class Tasks {
     this.queue.nextMs = Infinity;
     if (guard?.hasSoloRun) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
     if (elapsedMs < this.#suspectsMs) this.#nextMs = Math.min(this.#nextMs, this.#suspectsMs);
-    else if (mayStart && !this.isStopped) store.mirror.attempt(() => this.attempts.start(now));
+    else if (mayStart && !this.isStopped && !this.isPaused) store.mirror.attempt(() => this.attempts.start(now));
     this.outcomes.commitHeld(elapsedMs, mayStart);
   }
 
@@ -175,6 +179,13 @@ export class Tasks {
   /** Whether a request can get its outcome here and now. */
   mayEnd({ status, isAborted, home, key, ref }: StoredTask): boolean {
     return status === 'ready' && !isAborted && this.#isOwn(home) && !this.#erasing?.has(key) && !this.outcomes.has(ref);
+  }
+
+  /** The stored pauses may have changed. */
+  followPause(): void {
+    this.isPaused = this.#options.areTasksPaused();
+    if (this.isPaused) this.recall();
+    else this.#options.onChange();
   }
 
   /** The pipeline is paused. */

@@ -44,6 +44,7 @@ function limitOfEvents({ intake, runner }: SinkView, tenant: string, now: Instan
 }
 
 function limitOfTasks({ tasks }: SinkView, tenant: string, now: Instant): TenantStatus['heldBy'] {
+  if (tasks?.isPaused) return 'paused';
   const { fair, heldBy } = tasks?.queue ?? {};
   if (heldBy === 'key' || heldBy === 'tenant') return fair?.limitOf(tenant, now.elapsedMs) ?? 'keys';
   return fair?.limitOf(tenant, now.elapsedMs) ?? (heldBy === 'slots' ? 'concurrency' : (heldBy ?? 'limits'));

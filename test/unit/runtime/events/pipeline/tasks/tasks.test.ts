@@ -185,6 +185,36 @@ t('an unavailable target costs no attempt, and the status has its error meanwhil
   assert.equal([await stateOf('a'), rig.status.tasks?.lastRetry], [['job: 1'], undefined]);
 });
 
+t('a pause of tasks alone lasts through a restart and a reload, while events and cancels are handled', async () => {
+  const { rig, clock, send, starts, stateOf } = await withTasks(slow);
+  await send('a', { job: {} });
+  await rig.during(rig.pipelines.pause('p', { only: 'tasks' }));
+  await send('b', { job: {} });
+  await clock.advance(5000);
+  await rig.restart();
+  await rig.reload();
+  await send('c', { job: {} });
+  await send('c', { job: null });
+  await send('d');
+  await clock.advance(5000);
+  const { state, tasks } = rig.status;
+  assert.equal([state, tasks?.isPaused, tasks?.waiting, tasks?.reason], ['running', true, 1, 'its tasks are paused']);
+  assert.equal([starts, await stateOf('c'), await stateOf('d')], [['a/job#1'], ['job: cancelled'], ['event']]);
+  assert.match(rig.lines.join(), /its tasks are still paused/);
+  await rig.during(rig.pipelines.resume('p'));
+  assert.equal([starts, rig.status.tasks?.isPaused], [['a/job#1', 'b/job#1'], undefined]);
+});
+
+t('tasks follow the pauses of another process', async () => {
+  const { rig, clock, send, starts } = await withTasks(slow);
+  for (const paused of [['p', 'p/tasks'], ['p/tasks']]) rig.pipelines.followPauses(Buffer.from(JSON.stringify(paused)));
+  await send('a', { job: {} });
+  assert.equal([starts, rig.status.handled], [[], 1]);
+  rig.pipelines.followPauses(Buffer.from('[]'));
+  await clock.advance(0);
+  assert.equal(starts, ['a/job#1']);
+});
+
 t('concurrency counts keys, each with up to 100 calls', async () => {
   const { rig, clock, send, outcomes } = await withTasks(slow, { settings: { concurrency: 2 } });
   for (const [key, count] of [
