@@ -58,7 +58,7 @@ class PartitionTimers {
   readonly waiters = new Set<PartitionTimers>();
   readonly overdue = new DueQueue<PendingTimer>();
   /** Where the partition ended at what time, oldest first. */
-  readonly marks = new Fifo<{ atMs: number; readonly end: number }>();
+  readonly marks = new Fifo<{ atMs: number; end: number }>();
   /** The scheduler has all events before this offset. */
   next = 0;
   /** So it has all that were stored by this time. */
@@ -233,11 +233,17 @@ export class Timers {
   markEnd(partition: number, mark: { readonly atMs: number; readonly end: number }): void {
     const timers = this.#of(partition);
     const last = timers.marks.size === 0 ? undefined : timers.marks.peek(timers.marks.size - 1);
-    if (last?.end === mark.end) last.atMs = mark.atMs;
+    // The mark of the start may lie behind a transaction that is still open.
+    if (last !== undefined && last.end >= mark.end) Object.assign(last, mark);
     else timers.marks.push({ ...mark });
     if (timers.marks.size > MARKS_MAX) timers.marks.shift();
     timers.markedMs = mark.atMs;
     this.readTo(partition, 0);
+  }
+
+  /** Like `markEnd`, for the time at which the process started. Call it before the partition's first delivery. */
+  markStart(partition: number, mark: { readonly atMs: number; readonly end: number }): void {
+    this.#of(partition).marks.push({ ...mark });
   }
 
   /** The scheduler has all events of the partition before the offset `next`. */

@@ -8,11 +8,13 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Timers } from '../../../../core/events/scheduling/timers.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
-import type { Seams } from '../../shared/seams.ts';
-import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
+import { type Seams, systemTimer } from '../../shared/seams.ts';
+import type { CompletePropagator, CompleteSubscription } from '../plugins/complete-propagator.ts';
 
 /** The pause before a partition is asked again doubles within these, while nothing is read. */
 const PAUSES = { delayMs: 10, maxDelayMs: 1000 };
+/** A start waits this long for the ends of a topic, in real time. */
+const START_MS = 3000;
 
 interface EndMarksOptions {
   readonly subscription: CompleteSubscription;
@@ -30,12 +32,37 @@ export class EndMarks {
   readonly #asking = new Set<number>();
   /** Partitions that did not respond. They are asked again only after the pause. */
   readonly #failed = new Set<number>();
+  /** By partition, until it is first loaded. */
+  readonly #startMarks = new Map<number, { readonly atMs: number; readonly end: number }>();
   #pauses = 0;
   #pause: AbortController | null = null;
 
   constructor(options: EndMarksOptions) {
     this.#options = options;
     options.signal.addEventListener('abort', () => this.#pause?.abort(null), { once: true });
+  }
+
+  /**
+   * Notes where the topic ends before the program can publish. Timers are found only once the store is loaded, and events that
+   * came meanwhile must not overtake those that were due at the start. Never rejects.
+   */
+  async markStart(propagator: CompletePropagator): Promise<void> {
+    const atMs = this.#options.seams.clock.now();
+    const ask = async (): Promise<void> => {
+      for (const [partition, end] of await propagator.writtenEnds()) this.#startMarks.set(partition, { atMs, end });
+    };
+    let stopTimer = (): void => {};
+    const late = new Promise<void>((resolve) => (stopTimer = systemTimer(START_MS, resolve)));
+    await Promise.race([ask(), late]).catch(() => {}); // the timers get the usual, later mark
+    stopTimer();
+  }
+
+  onLoaded(partition: number): void {
+    const { timers, seams } = this.#options;
+    const mark = this.#startMarks.get(partition);
+    this.#startMarks.delete(partition);
+    // The clock may have been set back meanwhile.
+    if (mark !== undefined && mark.atMs <= seams.clock.now()) timers.markStart(partition, mark);
   }
 
   /** Marks the partitions in which a timer has come due. */

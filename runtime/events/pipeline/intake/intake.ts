@@ -218,6 +218,11 @@ export class Intake {
     return this.#loaded.size === this.topic.propagator.partitionCount();
   }
 
+  /** See `EndMarks.markStart`. */
+  async markStart(): Promise<void> {
+    if (this.store.kind === 'durable') await this.#marks.markStart(this.topic.propagator);
+  }
+
   /** The first sink starts the pulling. */
   attach(reader: IntakeReader, settings: IntakeSettings): void {
     const { isStarted, store } = this;
@@ -412,8 +417,10 @@ export class Intake {
       this.#wasLoaded = true;
       this.loads += 1;
       for (const [partition, assignment] of arrived) this.#loaded.set(partition, assignment);
-      for (const partition of subscription.hasAssignments ? arrived.keys() : stored)
+      for (const partition of subscription.hasAssignments ? arrived.keys() : stored) {
         guard?.watch(partition, leftovers?.get(partition));
+        this.#marks.onLoaded(partition);
+      }
       this.#takeMarks(marks, restore);
     });
   }

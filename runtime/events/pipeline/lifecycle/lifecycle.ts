@@ -56,7 +56,8 @@ export class Lifecycle {
     // If a handler could not be loaded, events would use up their attempts.
     await Promise.all(this.#running.all().map((pipeline) => pipeline.stages.sink?.ready()));
     await hooks.run('start', info);
-    await admission.record();
+    const withTimers = this.#running.all().filter(({ name }) => services.keyStates.has(name));
+    await Promise.all([admission.record(), ...withTimers.map(({ intake }) => intake?.markStart())]);
   }
 
   pause(pipeline: string, { only }: PauseOptions = {}): Promise<void> {
