@@ -170,7 +170,7 @@ class World {
 
   #disturb(): void {
     if (this.#is(0.05)) this.#scheduler.unpark(this.#is(0.5) ? {} : { partition: this.#below(2) });
-    if (this.#is(0.1)) this.#scheduler.index.relieve(this.#nowMs, { meanMs: 300, isOutage: false });
+    if (this.#is(0.1)) this.#scheduler.index.relieve(this.#nowMs, { meanMs: 300 });
     if (this.#is(0.004)) this.#restart();
     if (!this.#is(0.01)) return;
     const partition = this.#below(2);

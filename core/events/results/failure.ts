@@ -72,7 +72,7 @@ export interface Failure {
   readonly stack?: string | undefined;
   /** A dependency of the handler is down. */
   readonly isUnavailable?: true;
-  /** The `webhook` handler got a 429 with a delay. Under a limiter, that counts as unavailable. */
+  /** The `webhook` handler got a 429 with a delay. Under a limiter or `limits.perTenant`, that counts as unavailable. */
   readonly isRateLimited?: true;
 }
 

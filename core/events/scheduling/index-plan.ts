@@ -10,7 +10,7 @@
 import { Fifo } from '../../kit/fifo.ts';
 import { AS_DELAYED } from '../state/record-format.ts';
 import type { Rank } from '../tenants/lane.ts';
-import { type KeyQueue, queueOf } from './key-queue.ts';
+import { type KeyQueue, type KeyQueues, queueOf } from './key-queue.ts';
 import type { PendingEvent } from './pending-event.ts';
 
 /** Shorter waits are spent in memory: storing an event costs two transactions. */
@@ -19,6 +19,11 @@ export const LONG_WAIT_MS = 1000;
 export const STUCK_MS = 250;
 /** Shorter queues cannot use up the credits, because each slot has at least this many. */
 export const CREDITS_PER_SLOT = 4;
+/**
+ * While nothing succeeds, a key further on in the topic might. These bound the search for it: each failing key retries, and each
+ * stored event takes memory. The fewer keys fail, the less likely it is that all would, so a few may share more events.
+ */
+const OUTAGE_MAX = { keys: 2000, events: 10_000, sharedEvents: 100_000 };
 
 /**
  * `all`        a durable index
@@ -40,9 +45,12 @@ export interface ToStore {
 
 export class IndexPlan {
   policy: IndexPolicy = 'nothing';
+  /** The elapsed time at which a call last succeeded. */
+  succeededMs = -Infinity;
   readonly #delayed = new Fifo<PendingEvent>();
   #wanted = new Set<KeyQueue>();
   readonly #long = new Set<KeyQueue>();
+  #nextOutageMs = -Infinity;
 
   get hasWork(): boolean {
     return this.policy !== 'nothing' && (this.#delayed.size > 0 || this.#wanted.size > 0);
@@ -58,12 +66,17 @@ export class IndexPlan {
     return this.policy === 'all' && this.#long.size > 0;
   }
 
+  /** Whether queues can move at all. */
+  get takesQueues(): boolean {
+    return this.policy === 'all' || this.policy === 'set-aside';
+  }
+
   wantDelayed(event: PendingEvent): void {
     if (this.policy !== 'nothing') this.#delayed.push(event);
   }
 
   want(queue: KeyQueue): void {
-    if (this.policy === 'nothing' || this.policy === 'delayed') return;
+    if (!this.takesQueues) return;
     queue.isStoreDeferred = mustDefer(queue);
     if (!queue.isStoreDeferred) this.#wanted.add(queue);
   }
@@ -72,7 +85,7 @@ export class IndexPlan {
   onJoined(queue: KeyQueue, event: PendingEvent): void {
     if (queue.credits === CREDITS_PER_SLOT) this.#long.add(queue);
     const isWaiting = queue.isBlocked || (queue.lastStored !== null && queue.cursor?.status === 'retrying');
-    if (isWaiting && event.hasCredit) this.want(queue);
+    if (isWaiting && event.hasCredit && !this.mayBeTotalOutage(queue)) this.want(queue);
   }
 
   forget(queue: KeyQueue): void {
@@ -80,16 +93,34 @@ export class IndexPlan {
     if (this.#wanted.size > 0) this.#wanted.delete(queue);
   }
 
-  /**
-   * Picks the long queues that will not give their credits back soon.
-   * @param isOutage  whether nothing succeeds now: the backlog then stays in its topic
-   */
-  relieve(elapsedMs: number, { meanMs, isOutage }: { readonly meanMs: number; readonly isOutage: boolean }): void {
+  /** Whether its service is unavailable, and no call has succeeded since. Only `relieveOutage` moves such a queue. */
+  mayBeTotalOutage({ first, isBlocked }: KeyQueue): boolean {
+    const outage = first?.failure?.outage;
+    return outage != null && !isBlocked && outage.sinceMs >= this.succeededMs;
+  }
+
+  /** Picks queues whose service is unavailable, so that the keys behind them are read (E320). Call it while slots are idle. */
+  relieveOutage(queues: KeyQueues, elapsedMs: number): void {
+    if (elapsedMs < this.#nextOutageMs || this.#wanted.size > 0) return;
+    this.#nextOutageMs = elapsedMs + STUCK_MS;
+    const failing = queues.all().filter(({ first }) => first?.failure?.outage != null);
+    const doubtful = failing.filter((queue) => this.mayBeTotalOutage(queue));
+    const stored = doubtful.reduce((sum, { length, credits }) => sum + length - credits, 0);
+    const { keys, events, sharedEvents } = OUTAGE_MAX;
+    const hasRoom = doubtful.length < keys && stored < Math.max(events, sharedEvents / doubtful.length);
+    for (const queue of failing) {
+      const isLong = elapsedMs - (queue.first?.failure?.outage?.sinceMs ?? elapsedMs) >= LONG_WAIT_MS;
+      if (queue.credits > 0 && isLong && (hasRoom || !this.mayBeTotalOutage(queue))) this.want(queue);
+    }
+  }
+
+  /** Picks the long queues that will not give their credits back soon. */
+  relieve(elapsedMs: number, { meanMs }: { readonly meanMs: number }): void {
     if (this.policy !== 'all') return;
     for (const queue of this.#long) {
       const isSlow = queue.length * meanMs >= LONG_WAIT_MS || elapsedMs - queue.movedMs >= STUCK_MS;
       if (queue.credits < CREDITS_PER_SLOT) this.#long.delete(queue);
-      else if (isSlow && !(isOutage && queue.first?.failure?.outage != null)) this.want(queue);
+      else if (isSlow && !this.mayBeTotalOutage(queue)) this.want(queue);
     }
   }
 

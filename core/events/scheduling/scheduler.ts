@@ -44,6 +44,8 @@ const READY_TIMERS_MAX = 256;
 const COMMITTING_MAX = 4096;
 /** How many of a parked key's events in the backlog are counted. */
 const COUNTED_MAX = 10_000;
+/** The part of `storedBytesMax` that events may fill while nothing succeeds. */
+const OUTAGE_BYTES_SHARE = 0.25;
 /** A larger step between the two clocks means that the wall clock was set. */
 const CLOCK_STEP_MS = 100;
 
@@ -403,8 +405,16 @@ export class Scheduler {
     event.failure = { message, outage };
     this.#followClock(now);
     this.#due.add(now.wallMs + atMs - now.elapsedMs, event);
-    if (outage === null && atMs - now.elapsedMs > LONG_WAIT_MS) this.index.want(queue);
+    const isLong = atMs - (outage?.sinceMs ?? now.elapsedMs) > LONG_WAIT_MS;
+    if (isLong && (outage === null || outage.sinceMs < this.index.succeededMs)) this.index.want(queue);
     this.#reschedule(queue);
+  }
+
+  /** Slots are idle, because waiting events hold all the credits. Moves some of them to the index. */
+  relieve(elapsedMs: number, meanMs: number): void {
+    this.index.relieve(elapsedMs, { meanMs });
+    if (this.storedBytes < this.#settings.storedBytesMax * OUTAGE_BYTES_SHARE)
+      this.index.relieveOutage(this.#queues, elapsedMs);
   }
 
   /** The results of these events were refused. Later results of their keys may build on them, so those are stale. */

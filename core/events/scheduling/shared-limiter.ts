@@ -160,10 +160,11 @@ export class SharedLimiter {
     return Math.max(0, room);
   }
 
-  #onFailed({ isUnavailable, retryAfterMs = 0, message }: Failure, nowMs: number): void {
+  #onFailed(failure: Failure, nowMs: number): void {
+    const retryAfterMs = pauseMsOf(failure);
     const { untilMs, count } = this.pause;
-    if (isUnavailable !== true || nowMs + retryAfterMs <= Math.max(nowMs, untilMs)) return;
-    this.pause = { untilMs: nowMs + retryAfterMs, message, count: count + Number(nowMs >= untilMs) };
+    if (nowMs + retryAfterMs <= Math.max(nowMs, untilMs)) return;
+    this.pause = { untilMs: nowMs + retryAfterMs, message: failure.message, count: count + Number(nowMs >= untilMs) };
     this.#isRecovering = true;
     this.#setRate(nowMs);
     this.#onChange();
@@ -174,6 +175,11 @@ export class SharedLimiter {
     const rate = full !== null && this.#isRecovering ? recoveryRateOf(full) : full;
     this.#bucket = rate && (this.#bucket?.withRate(rate, nowMs) ?? new TokenBucket(rate, nowMs));
   }
+}
+
+/** For how long a failure pauses the other calls to its service: those of its limiter, or else of its tenant. */
+export function pauseMsOf({ isUnavailable, retryAfterMs = 0 }: Failure): number {
+  return isUnavailable === true ? retryAfterMs : 0;
 }
 
 function recoveryRateOf({ perSecond, burst }: Rate): Rate {

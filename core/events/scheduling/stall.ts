@@ -73,8 +73,10 @@ export function stallOf(facts: StallFacts): Stall | null {
     const why = facts.commitProblem ?? 'the ensemble or a broker is unavailable, or a disk is full';
     return { cause: 'commit-waits', detail: `a commit has waited for ${seconds(committingMs)}: ${why}` };
   }
-  if (outage !== null)
-    return { cause: 'target-away', detail: `its target is unavailable, and events wait for it: ${outage}` };
+  if (outage !== null) {
+    const unread = hasRoom || facts.unmovedMs < STALL_MS ? '' : '; so many wait that it reads no more';
+    return { cause: 'target-away', detail: `its target is unavailable, and events wait for it: ${outage}${unread}` };
+  }
   if (facts.hasSuspect)
     return { cause: 'suspects', detail: 'the process has ended repeatedly, so unfinished events run one at a time' };
   if (running >= slots && (ready > 0 || !hasRoom) && quietMs >= STALL_MS) {

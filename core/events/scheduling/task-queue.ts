@@ -6,9 +6,10 @@
 
 import type { Failure } from '../results/failure.ts';
 import type { ReadyEntry } from '../tasks/task-index.ts';
+import { tenantOf } from '../tenants/lane.ts';
 import { FairTasks, type TaskLanes } from './fair/fair-tasks.ts';
 import { AttemptLimiter, type HandlingLimits } from './handling-limits.ts';
-import type { LimiterMember } from './shared-limiter.ts';
+import { type LimiterMember, pauseMsOf } from './shared-limiter.ts';
 import { LimiterLines, type TaskSearch } from './task-line.ts';
 
 /** Calls of one key at once. */
@@ -124,8 +125,10 @@ export class TaskQueue {
     this.onChanged(key);
   }
 
-  onFailed({ limiter }: Call, failure: Failure, elapsedMs: number): void {
-    this.#options.limiterOf(limiter)?.onFailed(failure, elapsedMs);
+  onFailed({ key, limiter }: Call, failure: Failure, elapsedMs: number): void {
+    const shared = this.#options.limiterOf(limiter);
+    if (shared !== null) shared.onFailed(failure, elapsedMs);
+    else if (pauseMsOf(failure) > 0) this.fair?.pause(tenantOf(key), pauseMsOf(failure), elapsedMs);
   }
 
   onEnded({ key, limiter }: Call): void {

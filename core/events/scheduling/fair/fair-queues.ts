@@ -131,7 +131,11 @@ export class FairQueues {
     return this.#rotation.running;
   }
 
-  limitOf(tenant: string, elapsedMs: number): TenantLimit | 'outage' | 'stateMiB' | null {
+  pause(tenant: string, forMs: number, elapsedMs: number): void {
+    this.#rotation.pause(tenant, forMs, elapsedMs);
+  }
+
+  limitOf(tenant: string, elapsedMs: number): TenantLimit | 'stateMiB' | null {
     return this.#rotation.limitOf(tenant, elapsedMs) ?? this.#loadLimitOf(tenant);
   }
 

@@ -41,6 +41,10 @@ export class FairTasks {
     return this.#rotation.running;
   }
 
+  pause(tenant: string, forMs: number, elapsedMs: number): void {
+    this.#rotation.pause(tenant, forMs, elapsedMs);
+  }
+
   limitOf(tenant: string, elapsedMs: number): TenantLimit | null {
     return this.#rotation.limitOf(tenant, elapsedMs);
   }

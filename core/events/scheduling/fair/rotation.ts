@@ -20,7 +20,7 @@ export interface OpenLane<Work> extends Lane, DueItem {
   list: DueQueue<OpenLane<Work>> | null;
 }
 
-export type TenantLimit = 'perTenant.concurrent' | 'perTenant.perSecond';
+export type TenantLimit = 'perTenant.concurrent' | 'perTenant.perSecond' | 'outage';
 
 export class Rotation<Work> {
   readonly running = new TenantCounts();
@@ -31,6 +31,9 @@ export class Rotation<Work> {
   /** By limiter, and then by priority. */
   readonly #listed = new Map<Lane['limiter'], readonly DueQueue<OpenLane<Work>>[]>();
   readonly #throttled = new DueQueue<OpenLane<Work>>();
+  /** By tenant: the elapsed time at which its pause ends, or has ended. */
+  readonly #pauses = new Map<string, number>();
+  #sweepAt = 0;
   #lastPlace = 0;
 
   constructor({ concurrent, rate }: Limits, newWork: (limiter: Lane['limiter']) => Work) {
@@ -95,6 +98,15 @@ export class Rotation<Work> {
     lane.list?.add(untilMs, lane);
   }
 
+  /** Starts nothing of the tenant for so long (E321). */
+  pause(tenant: string, forMs: number, elapsedMs: number): void {
+    if (this.#pauses.size > this.#sweepAt) {
+      for (const [one, untilMs] of this.#pauses) if (untilMs <= elapsedMs) this.#pauses.delete(one);
+      this.#sweepAt = 2 * this.#pauses.size;
+    }
+    this.#pauses.set(tenant, Math.max(elapsedMs + forMs, this.#pauses.get(tenant) ?? 0));
+  }
+
   release(tenant: string): void {
     for (const lane of this.lanesOf(tenant)) this.move(lane, lane.place);
   }
@@ -133,13 +145,15 @@ export class Rotation<Work> {
   /** Whether its tenant is within its limits. If not, it holds the lane. */
   admit(lane: OpenLane<Work>, elapsedMs: number): boolean {
     const limit = this.limitOf(lane.tenant, elapsedMs);
-    if (limit !== null)
+    if (limit === 'outage') this.hold(lane, this.#pauses.get(lane.tenant));
+    else if (limit !== null)
       this.hold(lane, limit === 'perTenant.perSecond' ? this.#rates.nextMsOf(lane.tenant, elapsedMs) : Infinity);
     return limit === null;
   }
 
   /** The limit that the tenant has reached, or null. */
   limitOf(tenant: string, elapsedMs: number): TenantLimit | null {
+    if (this.#pauses.size > 0 && elapsedMs < (this.#pauses.get(tenant) ?? 0)) return 'outage';
     if (this.running.of(tenant) >= this.#concurrent) return 'perTenant.concurrent';
     return this.#rates.roomOf(tenant, elapsedMs) > 0 ? null : 'perTenant.perSecond';
   }

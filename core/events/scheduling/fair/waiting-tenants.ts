@@ -17,7 +17,7 @@ export interface TenantStatus {
    * The setting that holds them, or:
    * - `paused`: the pipeline is paused.
    * - `keys`: they wait for their own keys, or for `limits.perKey`.
-   * - `outage`: 1000 of its keys wait for a service that is unavailable.
+   * - `outage`: `retryAfterMs` has paused it, or 1000 of its keys wait for a service that is unavailable.
    */
   readonly heldBy:
     | 'perTenant.concurrent'

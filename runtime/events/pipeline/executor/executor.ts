@@ -19,10 +19,10 @@ import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { type Failure, FencedError, failureOf } from '../../../../core/events/results/failure.ts';
 import { type RefusalReason, refusal } from '../../../../core/events/results/reply.ts';
 import { LONG_WAIT_MS } from '../../../../core/events/scheduling/index-plan.ts';
-import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { decideAfterFailure, type GivenUp, type Retry } from '../../../../core/events/scheduling/poison.ts';
 import type { ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import { pauseMsOf } from '../../../../core/events/scheduling/shared-limiter.ts';
 import { PendingTimer } from '../../../../core/events/scheduling/timers.ts';
 import {
   keyRecordText,
@@ -33,6 +33,7 @@ import {
 } from '../../../../core/events/state/key-record.ts';
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
+import { tenantOf } from '../../../../core/events/tenants/lane.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import { instantOf, type Seams } from '../../shared/seams.ts';
 import {
@@ -121,8 +122,6 @@ export class Executor implements RunSource, CommitListener {
   /** Of the key that `peek` has found last. */
   #record: string | null = null;
   #ended: EndedTask | null = null;
-  /** Elapsed time of the last success. */
-  #succeededMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ExecutorOptions) {
     this.#options = options;
@@ -282,7 +281,7 @@ export class Executor implements RunSource, CommitListener {
       else if (outcome.status === 'done' && outcome.isHandled !== undefined) this.#commitOnFailure(outcome);
       else {
         this.outage = null;
-        this.#succeededMs = nowMs;
+        this.#scheduler.index.succeededMs = nowMs;
         if (outcome.status === 'done') this.commitResult(outcome);
         else this.#onPlain(outcome.events);
       }
@@ -291,13 +290,28 @@ export class Executor implements RunSource, CommitListener {
 
   #onFailed({ events, failure: thrown, by, lingering }: FailedOutcome): void {
     const { shared } = this.#scheduler;
-    const failure: Failure = shared !== null && thrown.isRateLimited ? { ...thrown, isUnavailable: true } : thrown;
+    const mayPause =
+      shared !== null || (this.#scheduler.fair !== null && this.#options.runner.limits.perTenant !== undefined);
+    const failure: Failure = mayPause && thrown.isRateLimited ? { ...thrown, isUnavailable: true } : thrown;
     // A call that has timed out still runs, so its key waits.
     if (lingering !== undefined) void lingering.then(this.#hold(events)).then(this.#options.onChange);
     if (this.isAborting) return this.#putBack(events);
     this.outage = failure.isUnavailable === true ? failure.message : null;
-    shared?.onFailed(failure, this.activeMs);
+    if (shared !== null) shared.onFailed(failure, this.activeMs);
+    else if (mayPause) this.#pauseTenant(events, failure);
     this.#fail(events, failure, { by });
+  }
+
+  #pauseTenant(events: readonly PendingEvent[], failure: Failure): void {
+    const [tenant, other] = new Set(events.map(({ delivery }) => tenantOf(delivery.key)));
+    const pauseMs = pauseMsOf(failure);
+    // The failure of a batch does not say whose service is unavailable.
+    if (pauseMs === 0 || tenant === undefined || other !== undefined) return;
+    this.#scheduler.fair?.pause(tenant, pauseMs, this.activeMs);
+    this.#causes.warn(`tenant ${JSON.stringify(tenant)} is paused for ${pauseMs} ms`, {
+      ...this.#options.step,
+      message: failure.message,
+    });
   }
 
   // 3. Success: commit
@@ -442,12 +456,8 @@ export class Executor implements RunSource, CommitListener {
 
   /** A long backoff moves the key's events to the index, with the attempt, so it survives a restart. */
   #retry(event: PendingEvent, retry: Retry, { message }: Failure, now: Instant): void {
-    const { isCounted, atMs, outage } = retry;
-    if (isCounted) this.counts.retried += 1;
+    if (retry.isCounted) this.counts.retried += 1;
     this.#scheduler.retry(event, retry, now, message);
-    // While nothing succeeds, the backlog is better off in its topic.
-    const isPartial = outage !== null && this.#succeededMs > outage.sinceMs;
-    if (isPartial && atMs - outage.sinceMs > LONG_WAIT_MS) this.#scheduler.index.want(queueOf(event));
   }
 
   /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */

@@ -588,10 +588,7 @@ export class Sink implements IntakeReader {
     this.#cancels.step(now.elapsedMs);
     intake.readAhead(now);
     const isBlocked = !this.isPaused && this.#isBlocked;
-    if (isBlocked) {
-      const facts = { meanMs: runner.load.meanMs ?? 0, isOutage: this.#executor.outage !== null };
-      this.#scheduler.index.relieve(now.elapsedMs, facts);
-    }
+    if (isBlocked) this.#scheduler.relieve(now.elapsedMs, runner.load.meanMs ?? 0);
     // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
     const indexMs = this.#committer.index.waitMs();
     this.#committer.run();
@@ -620,9 +617,11 @@ export class Sink implements IntakeReader {
     );
   }
 
-  /** Whether slots are idle because a few keys hold all the credits. */
+  /** Whether slots are idle because a few keys, or failing ones, hold all the credits. */
   get #isBlocked(): boolean {
-    if (!this.#scheduler.index.hasLongQueues || this.#scheduler.ready > 0 || this.intake.hasRoom) return false;
+    const { index, counts } = this.#scheduler;
+    const mayRelieve = index.hasLongQueues || (index.takesQueues && counts.retrying > 0);
+    if (!mayRelieve || this.#scheduler.ready > 0 || this.intake.hasRoom) return false;
     const { running, slots } = this.#options.runner.load;
     return running < slots;
   }

@@ -10,7 +10,7 @@ const HELD_BY = {
   slots: 'all slots are taken (handler.concurrency), or they wait for a retry',
   limiter: 'their limiter has no room',
   limits: 'the handler has reached its limits',
-  tenant: 'their tenants or keys have reached limits.perTenant or limits.perKey',
+  tenant: 'their tenants or keys have reached limits.perTenant or limits.perKey, or wait for retryAfterMs',
   key: 'their keys have reached limits.perKey, or 100 calls',
 };
 

@@ -243,9 +243,9 @@ t('a slow key is stored from its running event on, but only when asked for relie
   const scheduler = schedulerOf(['a', 'a', 'a', 'a', 'a', 'b']);
   scheduler.index.policy = 'all';
   take(scheduler, 0, 1);
-  scheduler.index.relieve(10, { meanMs: 1, isOutage: false });
+  scheduler.index.relieve(10, { meanMs: 1 });
   assert.equal(store(scheduler), []);
-  scheduler.index.relieve(10, { meanMs: 500, isOutage: false });
+  scheduler.index.relieve(10, { meanMs: 500 });
   assert.equal([store(scheduler), scheduler.credits], [[0, 1, 2, 3, 4], 1]);
 });
 
