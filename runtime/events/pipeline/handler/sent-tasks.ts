@@ -2,9 +2,10 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
-import { type AttemptEnd, isSuspect } from '../../../../core/events/scheduling/task-retry.ts';
+import { type AttemptEnd, attemptFailure, isSuspect } from '../../../../core/events/scheduling/task-retry.ts';
 import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
-import type { StartTask, TaskMessage } from './task-calls.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import type { StartTask, TaskCommand, TaskMessage } from './task-calls.ts';
 
 interface TaskThread {
   post(message: TaskMessage): void;
@@ -19,6 +20,8 @@ interface SentTasksOptions {
   /** The key's thread; null if that takes no work now. */
   readonly threadOf: (key: string) => TaskThread | null;
   readonly contextsOf: ((event: CloudEvent) => readonly unknown[]) | undefined;
+  /** Ends a call that has not reached its thread. */
+  readonly onUnsent: (callId: number, end: AttemptEnd) => void;
 }
 
 /**
@@ -33,6 +36,7 @@ export class SentTasks {
   readonly options: SentTasksOptions;
   onEnd: (callId: number, end: AttemptEnd) => void = () => {};
   readonly #calls = new Map<number, { readonly thread: TaskThread; readonly isSuspect: boolean }>();
+  readonly #unsent = new Map<TaskThread, TaskCommand[]>();
 
   constructor(options: SentTasksOptions) {
     this.options = options;
@@ -49,12 +53,40 @@ export class SentTasks {
     if (thread === null) return false;
     this.#calls.set(message.callId, { thread, isSuspect: isSuspect(message.task) });
     const { id, name, key, attempt, data, timeoutMs } = message.task;
-    thread.post({ contexts: contextsOf?.(event()), ...message, task: { id, name, key, attempt, data, timeoutMs } });
+    this.#post(thread, {
+      contexts: contextsOf?.(event()),
+      ...message,
+      task: { id, name, key, attempt, data, timeoutMs },
+    });
     return true;
   }
 
   abort(callId: number, reason: string): void {
-    this.#calls.get(callId)?.thread.post({ type: 'abort task', callId, reason });
+    const call = this.#calls.get(callId);
+    if (call !== undefined) this.#post(call.thread, { type: 'abort task', callId, reason });
+  }
+
+  /** The tasks of one commit share a message, which costs more than a short task. */
+  #post(thread: TaskThread, command: TaskCommand): void {
+    if (this.options.isInline) return thread.post(command);
+    const unsent = this.#unsent.get(thread) ?? [];
+    if (unsent.push(command) > 1) return;
+    this.#unsent.set(thread, unsent);
+    queueMicrotask(() => {
+      this.#unsent.delete(thread);
+      this.#send(thread, unsent);
+    });
+  }
+
+  /** A plugin's call context may not be cloneable. Only its own task fails then. */
+  #send(thread: TaskThread, commands: readonly TaskCommand[]): void {
+    const only = commands.length === 1 ? commands[0] : undefined;
+    try {
+      thread.post(only ?? { type: 'tasks', commands });
+    } catch (error) {
+      if (only === undefined) for (const command of commands) this.#send(thread, [command]);
+      else this.options.onUnsent(only.callId, attemptFailure('unsendable', messageOf(error)));
+    }
   }
 
   end(callId: number, end: AttemptEnd): void {

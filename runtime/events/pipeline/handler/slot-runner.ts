@@ -120,18 +120,20 @@ export class SlotRunner implements HandlerRunner {
     if (options.hasTasks !== true) return;
     const { limits, contextsOf, threads, concurrency, host } = options;
     const threadOf = (key: string): HandlerThread | null => this.#threadOf(key);
+    const onEnd: SentTasks['onEnd'] = (callId, end) => {
+      this.tasks?.end(callId, end);
+      if (host.isInline) this.#tell([]);
+      else this.#tellAfterTurn();
+    };
     this.tasks = new SentTasks({
       slots: threads * concurrency,
       limits,
       isInline: host.isInline === true,
       threadOf,
       contextsOf,
+      onUnsent: onEnd,
     });
-    this.main.serve(TASK_ENDED, ({ callId, end }) => {
-      this.tasks?.end(callId, end);
-      if (host.isInline) this.#tell([]);
-      else this.#tellAfterTurn();
-    });
+    this.main.serve(TASK_ENDED, ({ callId, end }) => onEnd(callId, end));
   }
 
   /** With tasks, the limits count those instead. */

@@ -17,6 +17,7 @@ import type { EnterContexts } from './call-contexts.ts';
 import { checkState, type LoadedHandler } from './call-handler.ts';
 import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain, MainCall } from './main-calls.ts';
+import { TaskBurst } from './task-burst.ts';
 import { TaskWrites } from './task-writes.ts';
 
 export interface StartTask {
@@ -32,7 +33,8 @@ export interface StartTask {
   readonly contexts?: readonly unknown[] | undefined;
 }
 
-export type TaskMessage = StartTask | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
+export type TaskCommand = StartTask | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
+export type TaskMessage = TaskCommand | { readonly type: 'tasks'; readonly commands: readonly TaskCommand[] };
 
 export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = {
   name: 'task ended',
@@ -58,6 +60,7 @@ export class TaskCalls {
   readonly #options: TaskCallsOptions;
   readonly #callMain: CallMain;
   readonly #calls = new TransientMap<number, TaskCall>();
+  readonly #burst = new TaskBurst();
 
   constructor(options: TaskCallsOptions, callMain: CallMain) {
     this.#options = options;
@@ -65,11 +68,18 @@ export class TaskCalls {
   }
 
   take(message: TaskMessage): void {
+    if (message.type !== 'tasks' && !this.#burst.isRunning) return this.#take(message);
+    for (const command of message.type === 'tasks' ? message.commands : [message])
+      this.#burst.add(() => this.#take(command));
+  }
+
+  #take(message: TaskCommand): void {
     if (message.type === 'start task') this.#start(message);
     else this.#abort(message.callId, new DOMException(message.reason, 'AbortError'), { type: 'interrupted' });
   }
 
   close(): void {
+    this.#burst.close();
     for (const { controller, stopTimer } of this.#calls.values()) {
       stopTimer();
       controller.abort(new DOMException('the pipeline was closed', 'AbortError'));
@@ -134,7 +144,8 @@ export class TaskCalls {
     call.stopTimer();
     call.writes.close(() => {
       const { failure } = call.writes;
-      this.#callMain(TASK_ENDED, { callId, end: call.aborted ?? (failure ? unstored(failure) : end) }).catch(() => {}); // closed
+      const ended = { callId, end: call.aborted ?? (failure ? unstored(failure) : end) };
+      this.#burst.report(() => void this.#callMain(TASK_ENDED, ended).catch(() => {})); // closed
     });
   }
 }
