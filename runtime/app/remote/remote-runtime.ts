@@ -12,6 +12,7 @@ import {
   type RequestOptions,
   TIMEOUT_MAX_MS,
 } from '../../../core/events/results/reply.ts';
+import { RequestIds } from '../../../core/events/results/request-ids.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -97,6 +98,7 @@ export class RemoteRuntime extends Operations {
   readonly #subscribing = new Set<Promise<void>>();
   readonly #publishing = new Set<Promise<unknown>>();
   readonly #members = new Set<RemoteMember>();
+  readonly #ids = new RequestIds(randomUUID);
 
   /** Use `connectRuntime`. */
   constructor(link: HttpLink, log: Log) {
@@ -137,7 +139,7 @@ export class RemoteRuntime extends Operations {
     const written = await writeEvent(topic, event);
     // Such a request is repeated for the next process, which must not handle it again.
     const repeats = this.#link.isJoined || options.onDuplicate === 'reply';
-    const once = repeats ? { onDuplicate: 'reply', event: { ...written, id: written?.id ?? randomUUID() } } : {};
+    const once = repeats ? { onDuplicate: 'reply', event: { ...written, id: written?.id ?? this.#newId() } } : {};
     const record = recordJsonOf(written);
     const body = JSON.stringify({ ...options, topic: topicName(topic), event: written, record, ...once });
     const repeat = repeats ? () => body : undefined;
@@ -247,6 +249,11 @@ export class RemoteRuntime extends Operations {
   /** @internal */
   protected async closeConsumers(): Promise<void> {
     await Promise.allSettled(Array.from(this.#members, (member) => member.close()));
+  }
+
+  /** Another process may be an older version, which would store a counted id where its successor does not look. */
+  #newId(): string {
+    return this.#link.direct?.isOpen === true ? this.#ids.next() : randomUUID();
   }
 
   #send<Value>(send: () => Promise<Value>): Promise<Value> {

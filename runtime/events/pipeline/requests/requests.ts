@@ -27,6 +27,7 @@ import {
   repeatableReplyId,
   withDigest,
 } from '../../../../core/events/results/reply.ts';
+import { counterIn } from '../../../../core/events/results/request-ids.ts';
 import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
 import { addressInId } from '../../../../core/events/task-requests/task-reply.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
@@ -394,7 +395,9 @@ function ignore(): void {}
 /** Null for an event without an id, which gets a new one and so has no duplicates. */
 function fingerprintOf(topic: string, { source = '/api', id }: EventInit): string | null {
   if (id === undefined || id === null) return null;
-  return hashOf(JSON.stringify([topic, source, id]));
+  const counter = counterIn(id);
+  const stem = counter === '' ? id : id.slice(counter.length);
+  return hashOf(JSON.stringify([topic, source, stem])).slice(counter.length) + counter;
 }
 
 /** A sender may serialize its data anew for each attempt, so neither the order of properties nor a form's boundary counts. */
