@@ -64,6 +64,7 @@ import {
   type ParamsOf,
   type ResultOf,
 } from './operations/table.ts';
+import type { AllProcesses } from './processes/all-processes.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 import type { Processes } from './processes/processes.ts';
 import type { ReplicaPorts, RuntimeStatus } from './runtime-status.ts';
@@ -126,6 +127,8 @@ export class Runtime extends Operations {
   readonly connectString: string;
   /** Emits the ensemble's current state, then each change. Hot. Completes on close and never errors. */
   readonly state$: Observable<EnsembleState>;
+  /** @internal Null: no other process shares the pipelines. */
+  allProcesses: AllProcesses | null = null;
   readonly #ensemble: Ensemble | ConnectedEnsemble;
   readonly #deleted: AbortSignal | undefined;
   readonly #connect: Connect;
@@ -432,7 +435,7 @@ export class Runtime extends Operations {
    * replicas run in this process, or while the ensemble is unreachable.
    */
   async processes(): Promise<readonly ProcessStatus[]> {
-    return (await this.#processes?.ask().catch(() => null)) ?? [];
+    return (await this.allProcesses?.status().catch(() => null)) ?? [];
   }
 
   /** @internal Used by backups. @throws RangeError with an external ensemble; BackupError with an in-memory one */
@@ -582,7 +585,7 @@ export class Runtime extends Operations {
     });
     this.#places = places;
     await places.check(config, 'start');
-    const processes = wantsPipelines ? await this.#joinOthers(config.ensemble.name) : null;
+    const processes = wantsPipelines ? await this.#joinOthers(config.ensemble.name, znodes) : null;
     const localTopics = new EventLogTopics({
       eventLog: this.hasEventLog ? () => this.eventLog() : null,
       dataDir: this.hasEventLog && !config.ensemble.inMemory ? config.ensemble.dataDir : null,
@@ -674,10 +677,20 @@ export class Runtime extends Operations {
   }
 
   /** Joins the other processes with the same configuration. A process with its own replicas runs alone. */
-  async #joinOthers(name: string | null): Promise<Processes | null> {
+  async #joinOthers(name: string | null, znodes: ZnodesWithChildren): Promise<Processes | null> {
     if (isHere(this.#ensemble)) return null;
     const { Processes } = await import('./processes/processes.ts');
-    const processes = new Processes({ connect: (options) => this.client(options), name, log: this.#log });
+    const { AllProcesses } = await import('./processes/all-processes.ts');
+    const log = this.#log;
+    const all = new AllProcesses(this, { calls: () => processes.calls, znodes, log });
+    const processes: Processes = new Processes({
+      connect: (options) => this.client(options),
+      name,
+      log,
+      respond: (...call) => all.respond(...call),
+    });
+    this.allProcesses = all;
+    this.addEntryPoint(all);
     this.#processes = processes;
     await processes.join(this.#ending.signal);
     return processes;

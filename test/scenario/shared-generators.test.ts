@@ -54,7 +54,8 @@ async function startMember(
     return client;
   };
   const log = { info: () => undefined, warn: (text: string) => void lines.push(`${name}: ${text}`) };
-  const processes = new Processes({ connect, name, log: (_, text) => log.warn(text) });
+  const respond = async (): Promise<unknown> => pipelines.status().pipelines[0]?.generator;
+  const processes = new Processes({ connect, name, respond, log: (_, text) => log.warn(text) });
   await processes.join(new AbortController().signal);
   const inline = {
     pipelines: Object.entries(generators).map(([topic, generator]) => ({ name: topic, topic, generator })),
@@ -68,7 +69,7 @@ async function startMember(
     sharing: processes.names,
     onPublished: (_, events) => void seen.push(...events.map((event) => ({ by: name, event }))),
   });
-  processes.share({ pipelines, liveConfig: { condition: { number: 1, problem: null }, follow: async () => {} } });
+  processes.share({ pipelines, liveConfig: { follow: async () => {} } });
   const leave = async (): Promise<void> => {
     await processes.leave();
     await pipelines.drain();
@@ -151,22 +152,18 @@ shared('one process tells how all of them are, and names the one that does not a
   const generators = { a: { use: 'interval', options: { everyMs: 50 } } };
   const [one, two] = [await startMember('one', generators), await startMember('two', generators)];
   const states = async (): Promise<string> => {
-    const answers = await one.processes.ask();
-    return answers.map(({ name, report }) => `${name} ${report?.pipelines[0]?.generator}`).join(', ');
+    const [{ calls }, late] = [one.processes, AbortSignal.timeout(3000)];
+    const replies = await Promise.all((await calls.list(late)).map((to) => calls.call(to, 'generator', null, late)));
+    return replies
+      .map((reply) => (reply.type === 'value' ? `${reply.process.name} ${reply.value}` : reply.problem))
+      .join(', ');
   };
   // While the generator moves, neither runs it.
   await eventually(async () => /^one running, two standby$|^one standby, two running$/.test(await states()));
   const [client] = two.sessions;
   assert.ok(client);
   await ensemble.cut({ client });
-  const later = await one.processes.ask();
-  assert.equal(
-    later.map(({ name, report }) => [name, report === null]),
-    [
-      ['one', false],
-      ['two', true],
-    ],
-  );
+  assert.match(await states(), /^one \w+, process two does not respond$/);
   ensemble.heal();
 });
 

@@ -100,3 +100,47 @@ export function topicsToErase(
   for (const { storedName } of pipelines) topics.set(stateTopicOf(storedName), { type: 'state', entries: [] });
   return topics;
 }
+
+export function* batchesOfKeys(keys: Iterable<string>, bytesMax: number): Generator<readonly string[]> {
+  let batch: string[] = [];
+  let bytes = 0;
+  for (const key of keys) {
+    bytes += Buffer.byteLength(JSON.stringify(key)) + 1;
+    if (batch.push(key) < ERASE_KEYS_MAX && bytes < bytesMax) continue;
+    yield batch;
+    [batch, bytes] = [[], 0];
+  }
+  if (batch.length > 0) yield batch;
+}
+
+export function joinResults(a: EraseResult, b: EraseResult): EraseResult {
+  const counts = new Map<string, number>();
+  for (const { topic, records } of [...a.topics, ...b.topics]) counts.set(topic, (counts.get(topic) ?? 0) + records);
+  const notFound = [...(a.notFound ?? []), ...(b.notFound ?? [])];
+  return {
+    pipelines: [...new Set([...a.pipelines, ...b.pipelines])],
+    topics: [...counts].map(([topic, records]) => ({ topic, records })),
+    left: [...new Map([...a.left, ...b.left].map((one) => [one.detail, one])).values()],
+    ...(notFound.length > 0 && { notFound }),
+  };
+}
+
+/** The partitions of a pipeline that one process has had from the start of an erase to its end. */
+export interface PartitionShare {
+  /** The stored name. */
+  readonly pipeline: string;
+  /** Of the whole topic, as far as that process knows. */
+  readonly count: number;
+  readonly partitions: readonly number[];
+}
+
+/** A sentence for each pipeline with partitions that are in no share. */
+export function uncoveredIn(shares: readonly PartitionShare[]): readonly string[] {
+  return [...new Set(shares.map(({ pipeline }) => pipeline))].flatMap((name) => {
+    const same = shares.filter(({ pipeline }) => pipeline === name);
+    const covered = new Set(same.flatMap(({ partitions }) => partitions));
+    const length = Math.max(...same.map(({ count }) => count));
+    const missing = Array.from({ length }, (_, partition) => partition).filter((one) => !covered.has(one));
+    return missing.length === 0 ? [] : `no process has kept partition ${missing.join(', ')} of pipeline ${name}`;
+  });
+}

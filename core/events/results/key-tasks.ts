@@ -12,7 +12,7 @@ const PAGE_CHARS_MAX = 1 << 19;
 export interface KeyTask {
   readonly name: string;
   readonly id: string;
-  /** `ended`: its outcome waits for `onTask`. `dead-letter`: that has failed. A task that runs in another process shows as `waiting`. */
+  /** `ended`: its outcome waits for `onTask`. `dead-letter`: that has failed. */
   readonly status: 'waiting' | 'running' | 'ended' | 'dead-letter';
   /** The number of its current, next or last attempt. */
   readonly attempt: number;
@@ -23,6 +23,8 @@ export interface KeyTask {
   readonly atMs?: number;
   /** The message of its last failure. */
   readonly failure?: string;
+  /** Why a `waiting` task may be running: it names the processes that did not respond. */
+  readonly doubt?: string;
   /** It is aborted, and has not ended yet. */
   readonly isAborted?: true;
   /** @internal Only for an export: the setting with which `setState` continues it. */

@@ -3,12 +3,15 @@
 import type { Observable } from 'rxjs';
 import type { Fields, ValuesOf } from '../../../core/kit/fields.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import type { AllProcesses } from '../processes/all-processes.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import { withCurrentNames } from './former-names.ts';
 
 /** What operations run on: a runtime, or the pipelines of a test. */
 export interface OperationHost {
   readonly pipelines: Pipelines;
+  /** Present if other processes may share the pipelines. */
+  readonly allProcesses?: AllProcesses | null;
   status(): Promise<RuntimeStatus>;
 }
 

@@ -61,7 +61,8 @@ const operations = {
     },
   ),
 
-  deadLetters: read({ pipeline: maybe(pipeline) }, async ({ pipeline }, { pipelines }) => {
+  deadLetters: read({ pipeline: maybe(pipeline) }, async ({ pipeline }, { pipelines, allProcesses }) => {
+    if (allProcesses) return await allProcesses.letters.list(pipeline);
     await pipelines.untilRecalled();
     return pipelines.deadLetters(pipeline);
   }),
@@ -115,7 +116,8 @@ const operations = {
 
   tasks: read(
     { pipeline, key, after: page.after, limit: page.limit, raw: maybe(flag(false)) },
-    ({ pipeline, ...request }, { pipelines }) => pipelines.keys.tasks(pipeline, request),
+    ({ pipeline, ...request }, { pipelines, allProcesses }) =>
+      (allProcesses ?? pipelines.keys).tasks(pipeline, request),
   ),
 
   setState: change(
@@ -130,7 +132,7 @@ const operations = {
 
   timeline: read(
     { key, limit: maybe(number()), before: maybe(text()), pipeline: maybe(pipeline) },
-    ({ key, ...options }, { pipelines }) => pipelines.timeline(key, options),
+    ({ key, ...options }, { pipelines, allProcesses }) => (allProcesses ?? pipelines).timeline(key, options),
   ),
 
   erase: change(
@@ -144,9 +146,9 @@ const operations = {
     {
       inStop: 'repeats',
       followsPublishes: true,
-      run: ({ keys, prefix, ...options }, { pipelines }) => {
+      run: ({ keys, prefix, ...options }, { pipelines, allProcesses }) => {
         if (prefix !== undefined && keys.length > 0) throw new RangeError('expected keys or a prefix, not both');
-        return pipelines.erase(prefix === undefined ? keys : { prefix }, given(options));
+        return (allProcesses ?? pipelines).erase(prefix === undefined ? keys : { prefix }, given(options));
       },
     },
   ),

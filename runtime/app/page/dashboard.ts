@@ -7,11 +7,23 @@ import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-req
 import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
 import type { PipelineStatus, TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
 import { outlineOf, type PipelineOutline } from '../requests/process-requests.ts';
 import type { Runtime, RuntimeStatus } from '../runtime.ts';
 import type { FlowSeries } from './flow-history.ts';
 import type { FlowSampler } from './flow-sampler.ts';
-import { type Finding, findingsOfPipeline, findingsOfProcess, RECENT_SAMPLES } from './health.ts';
+import {
+  type Finding,
+  findingsOfLetters,
+  findingsOfPipeline,
+  findingsOfProcess,
+  RECENT_SAMPLES,
+  type TopicFacts,
+  warn,
+} from './health.ts';
+import { mergeCards } from './shared-cards.ts';
+
+const LETTERS_WITHIN_MS = 3000;
 
 export interface PipelineCard extends PipelineStatus {
   readonly outline: PipelineOutline;
@@ -36,7 +48,7 @@ export interface Dashboard {
   readonly damaged: NonNullable<RuntimeStatus['damaged']>;
   /** Null with an external ensemble. */
   readonly replicas: { readonly serving: number; readonly total: number } | null;
-  /** How many processes share the pipelines. Counts are those of this one. */
+  /** How many processes share the pipelines. */
   readonly processes: number;
 }
 
@@ -56,27 +68,58 @@ export function dashboardRequests(sampler: FlowSampler): AdminRequestGroup<Runti
 }
 
 async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboard> {
-  sampler.start(host);
-  const lags = await sampler.lags(host);
-  const status = await host.status();
-  const { pipelines, topics } = status.pipelines;
-  const configs = new Map(pipelines.length === 0 ? [] : host.pipelines.config.pipelines.map((one) => [one.name, one]));
-  const cards = pipelines.flatMap((flow) => {
-    const config = configs.get(flow.name);
-    if (config === undefined) return []; // a reload adds or removes it
-    const recent = sampler.history.series(flow.name, monotonicMs(), RECENT_SAMPLES);
-    return cardOf(host, { flow, config, recent, lag: lags.get(flow.name) ?? null, status });
-  });
+  const asking = host.status();
+  const [status, own, replies = []] = await Promise.all([
+    asking,
+    ownCards(host, sampler, asking).then((cards) => Promise.all(cards.map((card) => withLetters(host, card)))),
+    // The status says if the ensemble is unreachable.
+    host.allProcesses?.ask('others', 'cards', null).catch(() => []),
+  ]);
+  const others = replies.flatMap((one) =>
+    one.type === 'value' ? { process: one.process.name, cards: one.value } : [],
+  );
+  const { cards, findings } = mergeCards(own, others);
+  const silent = replies.flatMap(({ type, process }) => (type === 'value' ? [] : process.id));
+  const processes = (status.processes ?? []).map((one) => (silent.includes(one.id) ? { ...one, report: null } : one));
   const serving = status.replicas.filter(({ role }) => role.active).length;
   return {
     timeMs: wallMs(),
     pipelines: cards,
-    topics,
-    findings: findingsOfProcess(status),
+    topics: status.pipelines.topics,
+    findings: [...findingsOfProcess({ ...status, processes }), ...findings],
     damaged: status.damaged ?? [],
     replicas: status.connection === undefined ? { serving, total: host.state.replicas.length } : null,
-    processes: Math.max(1, status.processes?.length ?? 0),
+    processes: Math.max(1, processes.length),
   };
+}
+
+/** For the partitions of this process, without dead letters. */
+export async function ownCards(
+  host: Runtime,
+  sampler: FlowSampler,
+  asking?: Promise<TopicFacts>,
+): Promise<readonly PipelineCard[]> {
+  sampler.start(host);
+  const lags = await sampler.lags(host);
+  const status = (await asking) ?? { pipelines: host.pipelines.status() };
+  return status.pipelines.pipelines.flatMap((flow) => {
+    const config = host.pipelines.config.pipelines.find(({ name }) => name === flow.name);
+    if (config === undefined) return []; // a reload adds or removes it
+    const recent = sampler.history.series(flow.name, monotonicMs(), RECENT_SAMPLES);
+    return cardOf(host, { flow, config, recent, lag: lags.get(flow.name) ?? null, status });
+  });
+}
+
+async function withLetters({ pipelines, allProcesses }: Runtime, card: PipelineCard): Promise<PipelineCard> {
+  const letters =
+    allProcesses === null
+      ? pipelines.deadLetters(card.name)
+      : await raceAbort(allProcesses.letters.list(card.name), AbortSignal.timeout(LETTERS_WITHIN_MS)).catch(() => null);
+  const found =
+    letters === null
+      ? [warn('Dead letters unknown', 'their topic could not be read in time')]
+      : findingsOfLetters(letters);
+  return { ...card, letters: letters?.length ?? 0, findings: [...card.findings, ...found] };
 }
 
 interface CardParts {
@@ -84,14 +127,11 @@ interface CardParts {
   readonly config: PipelineConfig;
   readonly recent: FlowSeries;
   readonly lag: number | null;
-  readonly status: RuntimeStatus;
+  readonly status: TopicFacts;
 }
 
 function cardOf({ pipelines }: Runtime, { flow, config, recent, lag, status }: CardParts): PipelineCard {
   const { name } = flow;
-  const dead = pipelines.deadLetters(name);
-  const letters = dead.length;
-  const lastCause = dead.at(-1)?.cause ?? null;
   const [retry] = flow.retrying === 0 ? [] : pipelines.unfinished(name, { kind: 'retrying', limit: 1 });
   const configured = [...outputsOf(config), ...sideOutputsOf(config), config.handling.deadLetter ?? []].flat();
   const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.emittedTo(name)]);
@@ -104,7 +144,7 @@ function cardOf({ pipelines }: Runtime, { flow, config, recent, lag, status }: C
     hasState: pipelines.hasState(name),
     lag,
     rate: rates.length === 0 ? null : rates.reduce((sum, rate) => sum + rate) / rates.length,
-    letters,
-    findings: findingsOfPipeline({ ...flow, letters, lastCause, failure: retry?.failure ?? null, recent }, status),
+    letters: 0,
+    findings: findingsOfPipeline({ ...flow, failure: retry?.failure ?? null, recent }, status),
   };
 }

@@ -1,6 +1,6 @@
 /** Decides whether work is getting done, and if not, why. A pure function of the status; the page shows its findings. */
 
-import type { FailureCause } from '../../../core/events/contracts.ts';
+import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
@@ -20,15 +20,13 @@ export interface Finding {
 }
 
 export interface PipelineFacts extends PipelineStatus {
-  /** Dead letters that were neither redriven nor discarded, as far as memory has them. */
-  readonly letters: number;
-  /** Of the latest of them. */
-  readonly lastCause: FailureCause | null;
   /** Of an event that waits for its retry. */
   readonly failure: string | null;
   /** The last minute. */
   readonly recent: Pick<FlowSeries, 'handled' | 'waiting'>;
 }
+
+export type TopicFacts = Pick<RuntimeStatus, 'damaged' | 'pipelines'>;
 
 /** Samples in `recent`. */
 export const RECENT_SAMPLES = 12;
@@ -50,16 +48,20 @@ const TABS: Readonly<Partial<Record<Stall['cause'], Pick<Finding, 'tab'>>>> = {
   'slots-busy': { tab: 'running' },
 };
 
-/** The worst first. Empty: all is well. */
-export function findingsOfPipeline(facts: PipelineFacts, status: RuntimeStatus): readonly Finding[] {
+/** For the partitions of one process, the worst first. Empty: all is well. */
+export function findingsOfPipeline(facts: PipelineFacts, status: TopicFacts): readonly Finding[] {
   const findings = [
-    ...stalls(facts, status),
+    ...stalls(facts),
     ...ofTopic(facts, status),
     ...ofGenerator(facts),
     ...ofEvents(facts),
     ...ofTasks(facts),
-    ...ofKeys(facts, status),
+    ...ofKeys(facts),
   ];
+  return worstFirst(findings);
+}
+
+export function worstFirst(findings: Finding[]): readonly Finding[] {
   return findings.sort((a, b) => Number(b.level === 'bad') - Number(a.level === 'bad'));
 }
 
@@ -73,9 +75,15 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
   } else if (connection === undefined && serving === 0) {
     findings.push(bad('No quorum', 'no replica is serving, so nothing can be committed', 'The log has the cause.'));
   }
-  for (const { name, report } of processes)
+  for (const { name, report } of processes) {
     if (report === null) findings.push(warn('No response', `process ${name} does not respond`));
-  for (const { plugin, state, detail = state } of plugins) {
+    else if (report.config.problem !== null)
+      findings.push(warn('Old configuration', `process ${name} ${report.config.problem}`));
+  }
+  const reported = processes.flatMap(({ name, report }) =>
+    (report?.plugins ?? []).map((one) => ({ ...one, plugin: `${one.plugin} in process ${name}` })),
+  );
+  for (const { plugin, state, detail = state } of processes.length > 1 ? reported : plugins) {
     if (state === 'failing') findings.push(bad('Plugin failing', `${plugin}: ${detail}`));
     if (state === 'degraded') findings.push(warn('Plugin degraded', `${plugin}: ${detail}`));
   }
@@ -89,35 +97,28 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
   return [...findings, ...leftBehind.map(({ problem, fix }) => warn('Left behind', problem, `${fix}.`))];
 }
 
-/** Its own, or else those of other processes that share the pipeline. */
-function stalls({ name, stall }: PipelineFacts, { processes = [] }: RuntimeStatus): readonly Finding[] {
-  const findingOf = ({ cause, detail }: Stall, where = ''): Finding => ({
-    level: cause === 'loading' || cause === 'slots-busy' || cause === 'suspects' ? 'warn' : 'bad',
-    label: 'Stalled',
-    detail: `${where}${detail} (${cause})`,
-    advice: ADVICE[cause],
-    ...TABS[cause],
-  });
-  if (stall !== null) return [findingOf(stall)];
-  return processes.flatMap(({ name: process, report }) => {
-    const other = report?.pipelines.find((one) => one.name === name)?.stall;
-    return other == null ? [] : findingOf(other, `in process ${process}, `);
-  });
+export function findingsOfLetters(letters: readonly DeadLetter[]): readonly Finding[] {
+  const cause = letters.at(-1)?.cause;
+  if (cause === undefined) return [];
+  const error = cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '');
+  const detail = `${count(letters.length, 'event')} failed permanently, most recently with: ${error.slice(0, 300)}`;
+  return [{ ...warn('Dead letters', detail, 'Fix the cause and redrive them, or discard them.'), tab: 'failed' }];
 }
 
-/** Each process counts the keys of its own partitions. */
-function ofKeys({ name, problemKeys = 0 }: PipelineFacts, { processes = [] }: RuntimeStatus): readonly Finding[] {
-  const reported = processes.map(({ report }) => report?.pipelines.find((one) => one.name === name)?.problemKeys ?? 0);
-  const keys = Math.max(
-    problemKeys,
-    reported.reduce((sum, one) => sum + one, 0),
-  );
+function stalls({ stall }: PipelineFacts): readonly Finding[] {
+  if (stall === null) return [];
+  const { cause, detail } = stall;
+  const level = cause === 'loading' || cause === 'slots-busy' || cause === 'suspects' ? 'warn' : 'bad';
+  return [{ level, label: 'Stalled', detail: `${detail} (${cause})`, advice: ADVICE[cause], ...TABS[cause] }];
+}
+
+function ofKeys({ problemKeys: keys = 0 }: PipelineFacts): readonly Finding[] {
   if (keys === 0) return [];
   const detail = `${count(keys, 'key')} ${keys === 1 ? 'needs' : 'need'} attention`;
   return [{ ...warn('Keys with problems', detail), tab: 'problems' }];
 }
 
-function ofTopic({ topic }: PipelineFacts, { damaged = [], pipelines }: RuntimeStatus): readonly Finding[] {
+function ofTopic({ topic }: PipelineFacts, { damaged = [], pipelines }: TopicFacts): readonly Finding[] {
   const stopped = damaged.filter((one) => one.topic === topic && one.stoppedFor !== null);
   const problem = pipelines.topics.find(({ name }) => name === topic)?.registryProblem;
   return [
@@ -140,7 +141,7 @@ function ofGenerator({ generator, generatorProblem, state }: PipelineFacts): rea
 }
 
 function ofEvents(facts: PipelineFacts): readonly Finding[] {
-  const { parked, parkedKeys, stoppedPartitions, retrying, failure, letters, lastCause, recent, stall, state } = facts;
+  const { parked, parkedKeys, stoppedPartitions, retrying, failure, recent, stall, state } = facts;
   const findings: Finding[] = [];
   if (facts.lateTimers !== null && state !== 'paused') findings.push(warn('Timers late', facts.lateTimers.detail));
   if (facts.readAheadProblem !== undefined) findings.push(warn('Not reading ahead', facts.readAheadProblem));
@@ -161,14 +162,6 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
     findings.push({ ...warn('Retrying', failure === null ? detail : `${detail}: ${failure}`), tab: 'retrying' });
   }
   if (isFree && parked === 0) findings.push(...fallingBehind(recent));
-  if (lastCause !== null) {
-    const error = lastCause.message.replace(`plugin ${lastCause.plugin} failed in ${lastCause.hook}: `, '');
-    const detail = `${count(letters, 'event')} failed permanently, most recently with: ${error.slice(0, 300)}`;
-    findings.push({
-      ...warn('Dead letters', detail, 'Fix the cause and redrive them, or discard them.'),
-      tab: 'failed',
-    });
-  }
   return findings;
 }
 
@@ -194,7 +187,7 @@ function bad(label: string, detail: string, advice: string | null = null): Findi
   return { level: 'bad', label, detail, advice };
 }
 
-function warn(label: string, detail: string, advice: string | null = null): Finding {
+export function warn(label: string, detail: string, advice: string | null = null): Finding {
   return { level: 'warn', label, detail, advice };
 }
 

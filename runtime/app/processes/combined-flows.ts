@@ -28,11 +28,8 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
   return [...new Set(flows.map(({ name }) => name))].map((name) => {
     const same = flows.filter((flow) => flow.name === name);
     const generators = same.filter(({ generator }) => generator !== 'standby' && generator !== 'no generator');
-    // A process of an older version lacks some fields.
-    const counts = COUNTS.map((key) => [key, same.reduce((sum, flow) => sum + (flow[key] ?? 0), 0)]);
     return {
-      // Each key of COUNTS is there.
-      ...(Object.fromEntries(counts) as Pick<PipelineStatus, (typeof COUNTS)[number]>),
+      ...sumCounts(same),
       name,
       topic: same[0]?.topic ?? '',
       oldestMs: largest(same.map(({ oldestMs }) => oldestMs)),
@@ -49,6 +46,12 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
       ],
     };
   });
+}
+
+export function sumCounts(flows: readonly PipelineStatus[]): Pick<PipelineStatus, (typeof COUNTS)[number]> {
+  // A process of an older version lacks some fields.
+  const counts = COUNTS.map((key) => [key, flows.reduce((sum, flow) => sum + (flow[key] ?? 0), 0)]);
+  return Object.fromEntries(counts);
 }
 
 /**

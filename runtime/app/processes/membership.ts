@@ -1,6 +1,6 @@
 /**
- * The membership of this process for the time of one session: its znode, the list of all processes, the elections, and its answers to
- * questions. When the session ends, other processes take over its generators.
+ * The membership of this process for the time of one session: its znode, the list of all processes, the elections, and its
+ * calls. When the session ends, other processes take over its generators.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,8 +17,9 @@ import { unlessAbsent } from '../../client/requests/unless-absent.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { ELECTIONS_PATH, GeneratorElections } from './generator-elections.ts';
-import { hasEnded, ownFacts, PROCESSES_PATH, type ProcessFacts, parseFacts } from './process-facts.ts';
-import { answer, askAll, type ProcessStatus, QUESTION_PATH } from './process-reports.ts';
+import { ProcessCalls, type Respond } from './process-calls.ts';
+import { hasEnded, type OwnFacts, ownFacts, PROCESSES_PATH, type ProcessFacts, parseFacts } from './process-facts.ts';
+import type { Sealer } from './sealing.ts';
 
 /** How often a process checks whether others on its machine have ended. */
 const LOOK_MS = 500;
@@ -28,8 +29,6 @@ const LEAVE_WITHIN_MS = 5000;
 /** What a process shares with the others, once its pipelines are made. */
 export interface SharedWork {
   readonly pipelines: Pick<Pipelines, 'lend' | 'withdraw'>;
-  /** The answer to questions about its status. */
-  readonly report: () => Promise<unknown>;
   /** Shared znodes, and functions that are called with their data, now and after each change. */
   readonly followed: Readonly<Record<string, (data: Uint8Array | null) => void>>;
   readonly standbySince: (generator: string) => number;
@@ -42,6 +41,8 @@ interface MembershipOptions {
   readonly client: ObservableClient;
   readonly name: string;
   readonly id: string;
+  readonly sealer: Sealer;
+  readonly respond: Respond;
   /** Aborted when the process leaves. */
   readonly closing: AbortSignal;
   readonly warn: (text: string) => void;
@@ -54,8 +55,9 @@ export class Membership {
   readonly name: string;
   /** Aborted when the session is lost, the znode is deleted, or the process leaves. */
   readonly ended: AbortSignal;
+  readonly calls: ProcessCalls;
   readonly #removed = sharedAbort();
-  readonly #id: string;
+  readonly #facts: OwnFacts;
   readonly #warnOf: (text: string) => void;
   readonly #onGone: (facts: ProcessFacts) => void;
   readonly #listed: ChildrenCache;
@@ -64,13 +66,21 @@ export class Membership {
   #elections: GeneratorElections | null = null;
   readonly #writes = new SerialQueue();
 
-  constructor({ client, name, id, closing, warn, onGone }: MembershipOptions) {
+  constructor({ client, name, id, sealer, respond, closing, warn, onGone }: MembershipOptions) {
     this.client = client;
     this.name = name;
-    this.#id = id;
+    this.#facts = ownFacts(id, sealer.publicKey);
     this.#warnOf = warn;
     this.#onGone = onGone;
     this.ended = sharedSignal(closing, sessionEnd(client), this.#removed.signal);
+    this.calls = new ProcessCalls({
+      client,
+      id,
+      sealer,
+      respond,
+      ended: this.ended,
+      warn: (error) => this.#warn(error),
+    });
     this.#listed = new ChildrenCache(client, PROCESSES_PATH);
   }
 
@@ -81,7 +91,7 @@ export class Membership {
       .sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  share({ pipelines, report, followed, standbySince, onFailure }: SharedWork): void {
+  share({ pipelines, followed, standbySince, onFailure }: SharedWork): void {
     const { client, name } = this;
     const elections = new GeneratorElections({ client, name, pipelines, standbySince, onFailure });
     this.#elections = elections;
@@ -101,26 +111,16 @@ export class Membership {
     const looks = setInterval(() => this.#removeTraces(), LOOK_MS).unref();
     this.ended.addEventListener('abort', () => clearInterval(looks), { once: true });
     for (const [path, act] of Object.entries(followed)) this.#follow(path, ({ data }) => act(data));
-    this.#follow(QUESTION_PATH, ({ stat }) => {
-      if (stat === null) return;
-      report()
-        .then((answered) => answer(client, name, stat.version, answered))
-        .catch((error: unknown) => this.#warn(error));
-    });
+    this.calls.serve();
   }
 
   /** Publishes the generators that this process can run. */
   tell(generators: readonly string[]): void {
     const path = `${PROCESSES_PATH}/${this.name}`;
-    const data = JSON.stringify({ ...ownFacts(this.#id), generators });
+    const data = JSON.stringify({ ...this.#facts, generators });
     void this.#writes
       .run(() => persist(this.client, () => this.client.setData(path, data)))
       .catch((error: unknown) => this.#warn(error));
-  }
-
-  /** Asks all processes for their status. */
-  ask(): Promise<readonly ProcessStatus[]> {
-    return askAll(this.client, () => this.processes);
   }
 
   /** Stops the generators first, so that others take them over immediately. */
@@ -145,10 +145,7 @@ export class Membership {
     }
   }
 
-  #follow(
-    path: string,
-    act: (state: { readonly data: Uint8Array | null; readonly stat: { readonly version: number } | null }) => void,
-  ): void {
+  #follow(path: string, act: (state: { readonly data: Uint8Array | null }) => void): void {
     const subscription = this.client.watch$(path).subscribe({ next: act, error: (error) => this.#warn(error) });
     this.ended.addEventListener('abort', () => subscription.unsubscribe(), { once: true });
   }
@@ -174,8 +171,8 @@ export function sessionEnd(client: ObservableClient): AbortSignal {
  * Creates the znode of this process under the first name that no other process has.
  * @returns the name
  */
-export async function takeName(client: ObservableClient, wanted: string, id: string): Promise<string> {
-  const data = JSON.stringify({ ...ownFacts(id), generators: [] });
+export async function takeName(client: ObservableClient, wanted: string, own: OwnFacts): Promise<string> {
+  const data = JSON.stringify({ ...own, generators: [] });
   for (let number = 1; ; number += 1) {
     const name = number === 1 ? wanted : `${wanted}-${number}`;
     const path = `${PROCESSES_PATH}/${name}`;
@@ -210,13 +207,13 @@ export async function takeName(client: ObservableClient, wanted: string, id: str
 async function removeTraces(
   client: Client,
   path: string,
-  { name, generators }: ProcessFacts,
+  { generators }: ProcessFacts,
   session: SessionId,
 ): Promise<void> {
   const elections = await Promise.all(
     generators.map((generator) => childrenOf(client, `${ELECTIONS_PATH}/${generator}`)),
   );
-  for (const left of [...elections.flat(), `${QUESTION_PATH}/${name}`, path]) {
+  for (const left of [...elections.flat(), path]) {
     const stat = await persist(client, () => client.exists(left));
     if (stat !== null && formatSessionId(stat.ephemeralOwner) === formatSessionId(session))
       await removeZnode(client, left);

@@ -19,7 +19,11 @@ export interface ProcessFacts extends GeneratorHost {
   readonly pidSpace: string;
   /** ISO 8601. */
   readonly startedAt: string;
+  /** @internal For calls to it. Each session has its own, and older releases have none. */
+  readonly publicKey?: string;
 }
+
+export type OwnFacts = Omit<ProcessFacts, 'name' | 'generators'>;
 
 let ids = 0;
 
@@ -29,12 +33,20 @@ export function makeProcessId(): string {
   return `${machineName()}-${process.pid}-${Math.floor(performance.timeOrigin).toString(36)}-${ids}`;
 }
 
-export function ownFacts(id: string): Omit<ProcessFacts, 'name' | 'generators'> {
+export function ownFacts(id: string, publicKey?: string): OwnFacts {
   const addresses = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
   const outside = addresses.filter(({ internal }) => !internal);
   const { address } = outside.find(({ family }) => family === 'IPv4') ?? outside[0] ?? { address: '127.0.0.1' };
   const startedAt = new Date(performance.timeOrigin).toISOString();
-  return { id, address, version: readVersion(), pid: process.pid, pidSpace: pidSpace(), startedAt };
+  return {
+    id,
+    address,
+    version: readVersion(),
+    pid: process.pid,
+    pidSpace: pidSpace(),
+    startedAt,
+    ...(publicKey && { publicKey }),
+  };
 }
 
 /** Whether the process has certainly ended. Only a process on the same machine can know that at once. */
@@ -85,11 +97,12 @@ export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts 
     pidSpace: String(pidSpace),
     startedAt: String(startedAt),
     generators: generators.map(String),
+    ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
   };
 }
 
 /** Parses a JSON object; empty for anything else. */
-export function parseObject(data: Uint8Array | null): Readonly<Record<string, unknown>> {
+function parseObject(data: Uint8Array | null): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(Buffer.from(data ?? []).toString('utf8'));
     return typeof value === 'object' && value !== null ? { ...value } : {};

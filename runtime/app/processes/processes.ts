@@ -5,7 +5,7 @@
  *     /threadkeeper/processes/<name>    each process: see `ProcessFacts`
  *     /threadkeeper/generators/<name>   the election for each generator (generator-elections.ts)
  *     /threadkeeper/paused              paused pipelines (events/pipeline/pauses.ts)
- *     /threadkeeper/status              questions and answers about their status (process-reports.ts)
+ *     /threadkeeper/calls               calls from one to another (process-calls.ts)
  *     /threadkeeper/config/applied      the configuration (live-config/)
  *
  * Each membership lasts for one session (membership.ts). When a session is lost, the process joins again.
@@ -27,8 +27,9 @@ import { APPLIED_PATH } from '../live-config/config-history.ts';
 import type { LiveConfig } from '../live-config/live-config.ts';
 import { generatorName } from './generator-elections.ts';
 import { Membership, type SharedWork, sessionEnd, takeName } from './membership.ts';
-import { machineName, makeProcessId, PROCESSES_PATH } from './process-facts.ts';
-import { type ProcessReport, type ProcessStatus, QUESTION_PATH } from './process-reports.ts';
+import { CALLS_PATH, type ProcessCalls, type Respond } from './process-calls.ts';
+import { machineName, makeProcessId, ownFacts, PROCESSES_PATH } from './process-facts.ts';
+import { Sealer } from './sealing.ts';
 
 /** After this time without a heartbeat, other processes take over. */
 const SESSION_TIMEOUT_MS = 10_000;
@@ -41,12 +42,13 @@ interface ProcessesOptions {
   /** Null: the name of the machine. A number is added if another process has that name. */
   readonly name: string | null;
   readonly log: Log;
+  readonly respond: Respond;
 }
 
 /** The parts of this process that follow the others. */
 interface SharedParts {
   readonly pipelines: Pipelines;
-  readonly liveConfig: Pick<LiveConfig, 'condition' | 'follow'>;
+  readonly liveConfig: Pick<LiveConfig, 'follow'>;
 }
 
 export class Processes {
@@ -93,7 +95,6 @@ export class Processes {
     this.#pipelines = pipelines;
     this.#work = {
       pipelines,
-      report: async () => await reportOf(pipelines, liveConfig),
       followed: {
         [PAUSED_PATH]: (data) => pipelines.followPauses(data),
         [APPLIED_PATH]: (data) => void liveConfig.follow(data),
@@ -118,9 +119,9 @@ export class Processes {
     this.#membership?.tell(generators);
   }
 
-  /** Asks all processes for their status. @throws Error without a session */
-  async ask(): Promise<readonly ProcessStatus[]> {
-    return await this.#present.ask();
+  /** @throws Error without a session */
+  get calls(): ProcessCalls {
+    return this.#present.calls;
   }
 
   /** Stops the generators, so that others take them over immediately, and leaves. Idempotent. */
@@ -173,10 +174,11 @@ export class Processes {
 
   async #enter(signal: AbortSignal): Promise<Membership> {
     const client = this.#options.connect({ sessionTimeoutMs: SESSION_TIMEOUT_MS });
+    const sealer = new Sealer();
     try {
-      const znodes = { [PROCESSES_PATH]: '', [QUESTION_PATH]: '', [PAUSED_PATH]: '[]' };
+      const znodes = { [PROCESSES_PATH]: '', [CALLS_PATH]: '', [PAUSED_PATH]: '[]' };
       await seedZnodes(() => client, znodes, sharedSignal(signal, sessionEnd(client)));
-      this.#name = await takeName(client, this.#options.name ?? this.#machine, this.#id);
+      this.#name = await takeName(client, this.#options.name ?? this.#machine, ownFacts(this.#id, sealer.publicKey));
     } catch (error) {
       await client.close();
       throw error;
@@ -185,6 +187,8 @@ export class Processes {
       client,
       name: this.#name,
       id: this.#id,
+      sealer,
+      respond: this.#options.respond,
       closing: this.#closing.signal,
       warn: (text) => this.#warn(text),
       onGone: ({ id }) => {
@@ -207,12 +211,4 @@ export class Processes {
   #warn(text: string): void {
     this.#options.log('warn', text);
   }
-}
-
-async function reportOf(pipelines: Pipelines, liveConfig: Pick<LiveConfig, 'condition'>): Promise<ProcessReport> {
-  const status = pipelines.status();
-  const lags = await Promise.all(
-    status.pipelines.map(async ({ name }) => [name, await pipelines.lag(name).catch(() => null)] as const),
-  );
-  return { ...status, lags: Object.fromEntries(lags), config: liveConfig.condition, plugins: await pipelines.health() };
 }

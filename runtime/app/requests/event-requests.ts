@@ -23,6 +23,7 @@ import type { EventLog } from '../../events/topics/event-log.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { sharedSignal } from '../../kit/shared-abort.ts';
+import { findEvent } from '../observers/external-reads.ts';
 import { count, events, partition, place } from '../operations/param-fields.ts';
 import { combineLags } from '../processes/combined-flows.ts';
 import type { Runtime } from '../runtime.ts';
@@ -108,6 +109,20 @@ export const EVENT_REQUESTS = {
         return matchesQuery(params, shown) ? shown : null;
       };
       return await searchTopic(topic, { ...params, select, signal });
+    },
+  ),
+  /** For a topic at an external broker, which `events.search` cannot read. */
+  'events.find': answered(
+    'read',
+    { topic: text(), id: text(), partition, offset: optional(count()) },
+    async ({ topic, ...wanted }, { host }) => {
+      const external = host.pipelines.externalTopic(topic);
+      if (external === undefined) throw new RangeError(`topic ${topic} is not at an external broker`);
+      const found = await findEvent(external, wanted);
+      if (found === null)
+        throw new RangeError(`event ${wanted.id} is neither at its offset nor among the newest of topic ${topic}`);
+      const decode = await decoderOf(host, topic);
+      return await decode({ ...found, type: 'event', record: shownRecord(recordToWrite(found.event), found.event) });
     },
   ),
   'events.members': answered('read', { group: text() }, async ({ group }, { host }) =>

@@ -112,10 +112,7 @@ export async function storedKeyOf(
 
 async function partOf(host: Runtime, pipeline: string, key: string): Promise<KeyPart> {
   const { pipelines } = host;
-  const letters = pipelines
-    .deadLetters(pipeline)
-    .filter((letter) => matches({ key }, letter))
-    .slice(-LETTERS_MAX);
+  const letters = (await host.deadLetters(pipeline)).filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
   const hasState = pipelines.hasState(pipeline);
   const stored = hasState ? await storedKeyOf(host, pipeline, key) : undefined;
   return {

@@ -2,7 +2,7 @@
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { UNFINISHED_KINDS } from '../../../core/events/scheduling/unfinished.ts';
-import { derived, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
+import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { DEAD_LETTERS_MAX } from '../../events/pipeline/dead-letters/dead-letters.ts';
 import { LETTERS_SHOWN_MAX, type RedriveReport } from '../../events/pipeline/dead-letters/redrive.ts';
@@ -28,6 +28,8 @@ export interface LettersReport extends Omit<RedriveReport, 'letters'> {
 export type LettersPiece = LettersReport | { readonly type: 'letter'; readonly letter: DeadLetter };
 
 const pipeline = text();
+/** Also in the other processes that share the pipeline. */
+const everywhere = flag(false);
 /** Without `key`: all keys. */
 const keySelection = {
   pipeline,
@@ -49,13 +51,22 @@ export const PIPELINE_REQUESTS = {
       return { inTime, ...(await host.statusOf(name)) };
     },
   ),
-  'pipelines.parked': streamed('read', { pipeline }, async function* (params, { host }): AsyncGenerator<ParkedEvent> {
-    yield* host.pipelines.parked(params.pipeline);
-  }),
+  'pipelines.parked': streamed(
+    'read',
+    { pipeline, everywhere },
+    async function* (params, { host }): AsyncGenerator<ParkedEvent> {
+      yield* host.pipelines.parked(params.pipeline);
+      if (params.everywhere) yield* (await host.allProcesses?.gather('parked', params.pipeline))?.flat() ?? [];
+    },
+  ),
   'pipelines.unfinished': answered(
     'read',
     { pipeline, kind: oneOf(UNFINISHED_KINDS), limit: number({ min: 1, max: 1000, whole: true, otherwise: 100 }) },
-    (params, { host }) => host.pipelines.unfinished(params.pipeline, params),
+    async (params, { host }) => {
+      const own = host.pipelines.unfinished(params.pipeline, params);
+      const others = (await host.allProcesses?.gather('unfinished', params))?.flat() ?? [];
+      return others.length === 0 ? own : [...own, ...others].sort((a, b) => a.atMs - b.atMs).slice(0, params.limit);
+    },
   ),
   'pipelines.state': streamed('read', keySelection, async function* (params, { host }): AsyncGenerator<KeyState> {
     yield* await host.pipelines.keysOf(params.pipeline).states(params);
@@ -66,9 +77,9 @@ export const PIPELINE_REQUESTS = {
   'pipelines.release': answered(
     'change',
     /** `key: null` means events without a key; left out, events of all keys. */
-    { pipeline, by: oneOf(RELEASE_MODES), key: derived(optional(text())), partition },
-    async ({ key, partition: index, ...release }, { host }) => ({
-      released: await host.pipelines.release({
+    { pipeline, by: oneOf(RELEASE_MODES), key: derived(optional(text())), partition, everywhere },
+    async ({ key, partition: index, everywhere: isForAll, ...release }, { host }) => ({
+      released: await ((isForAll && host.allProcesses) || host.pipelines).release({
         ...release,
         ...(key === undefined ? {} : { key }),
         ...(index === null ? {} : { partition: index }),

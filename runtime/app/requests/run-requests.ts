@@ -72,7 +72,7 @@ export const RUN_REQUESTS = {
   /** Leaves out the keys that have no run to retry. */
   'runs.retry': answered('change', { pipeline, keys: list(text()) }, async ({ pipeline, keys }, { host }) => {
     if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
-    const events = host.pipelines.deadLetters(pipeline).map(({ event }) => propertiesOf(event));
+    const events = (await host.deadLetters(pipeline)).map(({ event }) => propertiesOf(event));
     const retried = new Set<unknown>();
     await Promise.all([...new Set(keys)].map(async (key) => (await retry(host, pipeline, key)) && retried.add(key)));
     // A retry voids a stopped run's dead letter, which must not keep asking for a redrive.

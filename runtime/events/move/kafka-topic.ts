@@ -239,8 +239,9 @@ export class KafkaTopic implements MoveSide {
       const path = `${groups}/${group}/${this.topic}/${partition}`;
       // A pipeline that has been here before would take the new offset for a seek, and clear its waiting events.
       if (isKnown) await this.#znodes.removeTree(path);
-      // Kafka has no place for what was handled out of order.
-      if (ahead.length > 0) await this.#znodes.ensure(path, encodeOffset({ offset, ahead, member: '', generation: 0 }));
+      // Kafka has no place for what was handled out of order. Lists of dead letters read only the znode.
+      if (ahead.length > 0 || group.endsWith('.redrive'))
+        await this.#znodes.ensure(path, encodeOffset({ offset, ahead, member: '', generation: 0 }));
     }
     const partitionOffsets = moved.map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }));
     await this.#admin.alterConsumerGroupOffsets({ groupId: group, topics: [{ name: this.topic, partitionOffsets }] });

@@ -41,6 +41,7 @@ import { Lifecycle } from './lifecycle/lifecycle.ts';
 import type { PauseOptions } from './lifecycle/pauses.ts';
 import type { Pipeline } from './lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './lifecycle/running-pipelines.ts';
+import type { EraseRole } from './maintenance/erase.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './maintenance/maintenance.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
@@ -287,6 +288,16 @@ export class Pipelines {
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
   erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
     return this.#maintenance.erase(keys, options);
+  }
+
+  /** @internal This process's part of an erase by several. */
+  eraseAs(role: EraseRole, keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
+    return this.#maintenance.erase(keys, options, role);
+  }
+
+  /** @internal Null if the pipeline has no topic for dead letters yet. */
+  lettersTopicOf(pipeline: string): Promise<Topic | null> {
+    return this.#running.named(pipeline).letters.find();
   }
 
   /**

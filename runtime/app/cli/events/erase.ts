@@ -1,7 +1,7 @@
 /** `threadkeeper events erase`: shows what is stored under keys, and erases it after confirmation. */
 
 import type { SelectedKeys } from '../../../../core/events/envelope/key-selection.ts';
-import type { EraseResult } from '../../../../core/events/erase/erase-plan.ts';
+import { batchesOfKeys, type EraseResult, joinResults } from '../../../../core/events/erase/erase-plan.ts';
 import { ERASE_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
 import { confirm } from '../confirm.ts';
@@ -32,7 +32,7 @@ export async function eraseKeys(given: readonly string[], flags: EraseFlags): Pr
       const results: EraseResult[] = [];
       for (const selected of selections)
         results.push(await ask(client, 'erase', { ...selected, pipelines, topics, dryRun: isPreview }));
-      return results.reduce(joined);
+      return results.reduce(joinResults);
     };
     const canAsk = file !== '-';
     const preview = dryRun || !yes ? await erase(true) : null;
@@ -51,7 +51,7 @@ async function listsOf(given: readonly string[], file: string | null, flags: Era
   if (all.size === 0)
     throw new UsageError('there are no keys: give them as arguments, with --file, or on stdin, or use --prefix');
   if (file !== null && !flags.json) console.log(`keys: ${all.size}`);
-  return Array.from(batchesOf(all), (keys) => ({ keys }));
+  return Array.from(batchesOfKeys(all, BATCH_BYTES_MAX), (keys) => ({ keys }));
 }
 
 function prefixOf(given: readonly string[], { prefix: [prefix = '', ...others] = [], file }: EraseFlags): SelectedKeys {
@@ -59,30 +59,6 @@ function prefixOf(given: readonly string[], { prefix: [prefix = '', ...others] =
   if (prefix === '') throw new UsageError('an empty --prefix would erase every key: give one such as acme/');
   if (!prefix.includes('/')) console.error('the prefix has no "/", so it also matches tenants with longer names');
   return { keys: [], prefix };
-}
-
-function* batchesOf(keys: Iterable<string>): Generator<readonly string[]> {
-  let batch: string[] = [];
-  let bytes = 0;
-  for (const key of keys) {
-    bytes += Buffer.byteLength(JSON.stringify(key)) + 1;
-    if (batch.push(key) < ERASE_KEYS_MAX && bytes < BATCH_BYTES_MAX) continue;
-    yield batch;
-    [batch, bytes] = [[], 0];
-  }
-  if (batch.length > 0) yield batch;
-}
-
-function joined(a: EraseResult, b: EraseResult): EraseResult {
-  const counts = new Map<string, number>();
-  for (const { topic, records } of [...a.topics, ...b.topics]) counts.set(topic, (counts.get(topic) ?? 0) + records);
-  const notFound = [...(a.notFound ?? []), ...(b.notFound ?? [])];
-  return {
-    pipelines: b.pipelines,
-    topics: [...counts].map(([topic, records]) => ({ topic, records })),
-    left: [...new Map([...a.left, ...b.left].map((one) => [one.detail, one])).values()],
-    ...(notFound.length > 0 && { notFound }),
-  };
 }
 
 function describe({ pipelines, topics, left, found, notFound = [] }: EraseResult): string {

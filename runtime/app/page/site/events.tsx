@@ -5,9 +5,9 @@ import { useState } from 'preact/hooks';
 import type { ShownBytes } from '#core/events/envelope/shown-record.js';
 import { type Feed, type Row, useFeed } from './event-feed.js';
 import { KeyLink } from './key-search.js';
-import { useSettled } from './requests.js';
+import { useAnswer, useSettled } from './requests.js';
 import type { Route } from './route.js';
-import { Badge, countText, Dialog, Excerpt, Facts, Field, Problem, Table, Text, When } from './widgets.js';
+import { Badge, countText, Dialog, Excerpt, Facts, Field, Loading, Problem, Table, Text, When } from './widgets.js';
 
 const FIELDS = { all: 'Everything', id: 'ID (exact)', type: 'Type', key: 'Key (exact)', content: 'Content' };
 const STARTS = ['Newest', 'Time', 'Offset'];
@@ -97,6 +97,16 @@ export function Events({ topic, partitions, params, published }: EventsProps): J
       </p>
     </>
   );
+}
+
+/** The event that a link names, in a topic on Kafka. */
+export function LinkedEvent({ topic, params }: Pick<EventsProps, 'topic' | 'params'>): JSX.Element {
+  const [partition, offset] = [params.partition, params.offset].map((text) =>
+    text === undefined ? null : Number(text),
+  );
+  const { answer, problem } = useAnswer<Row>('events.find', { topic, id: params.search, partition, offset });
+  if (answer === null) return problem === null ? <Loading /> : <Problem text={problem} />;
+  return <Details row={answer} />;
 }
 
 /** The table starts at the offset or minute that the user chose, and includes it. */

@@ -70,7 +70,8 @@ export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Elemen
   );
 }
 
-function progressOf({ status, atMs = 0, request }: KeyTask): string {
+function progressOf({ status, atMs = 0, request, doubt }: KeyTask): string {
+  if (doubt !== undefined) return `or running: ${doubt}`;
   if (status === 'running') return `started ${distanceText(atMs)}`;
   if (status === 'ended') return "its outcome waits for the key's turn";
   if (status === 'dead-letter') return 'onTask has failed';

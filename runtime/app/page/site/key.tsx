@@ -182,7 +182,7 @@ function Item({ tone, pipeline, title, detail, children }: ItemProps): JSX.Eleme
 
 function Waiting({ entry }: { readonly entry: TimelineEntry }): JSX.Element {
   const { pipeline, key, event, outcome, reason, error, dueMs } = entry;
-  const release = (by: string) => () => ask('pipelines.release', { pipeline, key, by });
+  const release = (by: string) => () => ask('pipelines.release', { pipeline, key, by, everywhere: true });
   const what = titleOf(entry);
   const title = `${what} waits: ${reason}${dueMs === undefined ? '' : `. It starts ${distanceText(dueMs)}`}`;
   return (

@@ -74,13 +74,13 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
 }
 
 export function Parked({ pipeline }: { readonly pipeline: string }): JSX.Element {
-  const { answer, problem, again } = usePieces<ParkedEvent>('pipelines.parked', { pipeline }, REPEAT);
+  const { answer, problem, again } = usePieces<ParkedEvent>('pipelines.parked', { pipeline, everywhere: true }, REPEAT);
   if (answer === null) return <Problem text={problem} />;
   const shown = answer.slice(0, SHOWN);
   const release =
     ({ key, partition }: ParkedEvent, by: string) =>
     () =>
-      ask('pipelines.release', { pipeline, key, partition, by }).then(again);
+      ask('pipelines.release', { pipeline, key, partition, by, everywhere: true }).then(again);
   return (
     <>
       <Table

@@ -57,7 +57,7 @@ function Summary({
     pipelines.some(({ rate }) => rate !== null) && `${rateText(sum(({ rate }) => rate))} events per second`,
     pipelines.some(isReader) && `${sum(({ lag }) => lag).toLocaleString()} waiting`,
     replicas !== null && `${replicas.serving} of ${replicas.total} replicas serving`,
-    processes > 1 && `counts are for this process, one of ${processes}`,
+    processes > 1 && `${processes} processes; the charts show this one`,
   ];
   const findings = [
     ...dashboard.findings,

@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Dashboard } from '#runtime/app/page/dashboard.js';
 import type { TopicReport } from '#runtime/app/requests/event-requests.js';
-import { Events } from './events.js';
+import { Events, LinkedEvent } from './events.js';
 import { isReader } from './health.js';
 import { Damage } from './pipelines.js';
 import { Publish } from './publish.js';
@@ -63,6 +63,7 @@ function Topic({ report, dashboard, refresh, params }: ViewProps & { readonly re
   const [dialog, setDialog] = useState<'publish' | 'partitions' | null>(null);
   const [published, setPublished] = useState(0);
   const readers = readersOf(topic, dashboard);
+  const isLinked = log === null && report.flow?.guarantee === 'at-least-once' && params.field === 'id';
   const onPublished = (): void => {
     setDialog(null);
     setPublished(published + 1);
@@ -82,14 +83,20 @@ function Topic({ report, dashboard, refresh, params }: ViewProps & { readonly re
       </Heading>
       <p class="subtitle">
         {count === null
-          ? 'Only new events are shown here'
+          ? isLinked
+            ? `Event ${params.search}`
+            : 'Only new events are shown here'
           : `${eventsText(count)} ${count.events === 1 ? 'event' : 'events'}`}
         {log !== null && ` · retention: ${retentionOf(report)}`}
         {readers.length > 0 && <> · handled by {readers}</>}
         <output class="done">{published > 0 && `Published ${countText(published, 'event')}.`}</output>
       </p>
       <Damage damaged={dashboard?.damaged.filter((one) => one.topic === topic) ?? []} />
-      <Events topic={topic} partitions={log?.partitions.length ?? null} params={params} published={published} />
+      {isLinked ? (
+        <LinkedEvent topic={topic} params={params} />
+      ) : (
+        <Events topic={topic} partitions={log?.partitions.length ?? null} params={params} published={published} />
+      )}
       {dialog === 'publish' && (
         <Dialog title={`Publish to ${topic}`} onClose={() => setDialog(null)}>
           <Publish topic={topic} onDone={onPublished} />

@@ -16,6 +16,7 @@ import {
   type EraseResult,
   type KeysToErase,
   type NotErased,
+  type PartitionShare,
   topicsToErase,
   withSplitHandlers,
 } from '../../../../core/events/erase/erase-plan.ts';
@@ -62,7 +63,19 @@ export interface LocalTopics {
   writeIntent(intent: EraseIntent | null): void;
 }
 
+/** This process's role in an erase by several processes. A dry run needs only `isLeader`. */
+export interface EraseRole {
+  /** The leader does what concerns no partition. */
+  readonly isLeader: boolean;
+  /** Aborted if the leader gives up. */
+  readonly signal?: AbortSignal;
+  /** Called with the gates closed, once the tombstones are committed. */
+  readonly untilAllForgot?: () => Promise<void>;
+  readonly onCovered?: (shares: readonly PartitionShare[]) => void;
+}
+
 export interface ErasureOptions {
+  readonly role?: EraseRole | undefined;
   readonly intent: EraseIntent;
   readonly local: LocalTopics;
   readonly config: Config;
@@ -141,7 +154,7 @@ export class Erasure {
     });
     for (const { intake } of this.#sinks) await this.#wait(intake.store.mirror.purge());
     for (const storedName of intent.pipelines) await local.clearUnusedStores(storedName);
-    await this.#wait(this.#discardExternalLetters());
+    if (this.#isLeader) await this.#wait(this.#discardExternalLetters());
     const result = await this.#eraseTopics(ends, 'erase');
     const copies = await local.copiesLeft(services.closing);
     local.writeIntent(null);
@@ -152,20 +165,27 @@ export class Erasure {
     return { ...result, left: [...copies, ...result.left] };
   }
 
+  get #isLeader(): boolean {
+    return this.#options.role?.isLeader ?? true;
+  }
+
   /** The pipelines' part. @returns the ends of the local topics */
   async #forget(): Promise<NonNullable<EraseIntent['ends']>> {
-    const { intent, local } = this.#options;
+    const { intent, local, role } = this.#options;
     for (const { intake } of this.#sinks) intake.gate.close(this.#keys);
     try {
       local.writeIntent(intent);
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.subscription.joined())));
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
+      role?.signal?.throwIfAborted();
+      const shares = role === undefined ? [] : await this.#wait(Promise.all(this.#sinks.map(watchShare)));
       if (intent.ends === null) {
         await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.gate.passed())));
         await this.#wait(this.#findInStores());
         await this.#wait(Promise.all(this.#sinks.map((sink) => sink.erase(this.#keys))));
         for (const { letters } of this.#pipelines) letters.erase(this.#keys);
-        await this.#writeTombstones();
+        await this.#wait(Promise.resolve(role?.untilAllForgot?.()));
+        if (this.#isLeader) await this.#writeTombstones();
       }
       const ends = intent.ends ?? (await this.#localEnds());
       local.writeIntent({ ...intent, ends });
@@ -177,6 +197,7 @@ export class Erasure {
         if (own !== undefined || intent.ends === null) await this.#wait(intake.dropUnread(this.#keys, own ?? null));
       }
       await this.#wait(this.#refuseRequests());
+      role?.onCovered?.(shares.flatMap((kept) => kept()));
       return ends;
     } finally {
       for (const { intake } of this.#sinks) intake.gate.open();
@@ -222,8 +243,8 @@ export class Erasure {
     const { prefix } = this.#keys;
     if (prefix === null) return;
     const range = pageRange({ prefix, limit: ERASE_KEYS_MAX });
-    for (const { mirror } of this.#sinks.map(({ intake }) => intake.store))
-      for (const key of await mirror.whenReady(() => mirror.read((records) => records.keyNames(range))))
+    for (const store of this.#sinks.map(({ intake }) => intake.store))
+      for (const key of await store.query(() => store.mirror.read((records) => records.keyNames(range))))
         this.#found.add(key);
   }
 
@@ -328,7 +349,11 @@ export class Erasure {
     const left: NotErased[] = [];
     for (const { name, stages } of this.#pipelines) {
       const sink = stages.sink?.sink;
-      if (sink?.intake.topic.propagator.hasPartitionCount === true && !sink.intake.hasAllPartitions)
+      if (
+        this.#options.role === undefined &&
+        sink?.intake.topic.propagator.hasPartitionCount === true &&
+        !sink.intake.hasAllPartitions
+      )
         left.push({ kind: 'process', detail: `other processes run partitions of pipeline ${name}: erase there too` });
       for (const [operator, keyOfEntry] of sink?.entryKeyFinders ?? []) {
         const detail = `operator ${operator} of pipeline ${name} keeps its state, because it has no keyOfEntry`;
@@ -385,6 +410,19 @@ export class Erasure {
     closing.throwIfAborted();
     return result;
   }
+}
+
+/** @returns a function that tells which of its partitions the sink has had ever since */
+async function watchShare({ intake }: Sink): Promise<() => readonly PartitionShare[]> {
+  const { propagator } = intake.topic;
+  if (propagator.external === undefined) return () => [];
+  const known = (await propagator.external.end())?.offsets.length ?? 1;
+  const count = Math.max(known, propagator.partitionCount() ?? 1);
+  const own = Array.from({ length: count }, (_, partition) => partition).filter(
+    (one) => intake.partitionOf(one) !== null,
+  );
+  const isKept = own.map((partition) => intake.stillOwns([partition]));
+  return () => [{ pipeline: intake.pipeline, count, partitions: own.filter((_, at) => isKept[at]?.()) }];
 }
 
 function durableName({ name, propagator }: Topic): readonly string[] {

@@ -17,7 +17,7 @@ import { logsFor, writerOf } from '../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../lifecycle/pipeline.ts';
 import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
-import type { LocalTopics } from './erase.ts';
+import type { EraseRole, LocalTopics } from './erase.ts';
 
 const HOLD_POLL_MS = 20;
 
@@ -53,7 +53,7 @@ export class Maintenance {
     await this.#startAndFinishErase(() => {
       for (const pipeline of this.#running.all()) pipeline.start();
     });
-    // Processes that share a pipeline each list their own.
+    // Processes that share a pipeline read them from their topic.
     if (this.#running.services.sharing === null)
       this.#recalling = Promise.all(this.#running.all().map((one) => this.#recall(one)));
   }
@@ -134,7 +134,7 @@ export class Maintenance {
     });
   }
 
-  async erase(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
+  async erase(keys: KeysToErase, options: EraseOptions, role?: EraseRole): Promise<EraseResult> {
     const { localTopics: local } = this.#options;
     if (local === undefined) throw new RangeError('the runtime was started without pipelines');
     const { Erasure, intentOf } = await import('./erase.ts');
@@ -143,7 +143,7 @@ export class Maintenance {
       services.closing.throwIfAborted();
       const place = this.#erasePlace(local);
       const intent = await intentOf(keys, options, place, (name) => this.#running.configOf(name));
-      const erasure = new Erasure({ ...place, intent });
+      const erasure = new Erasure({ ...place, intent, role });
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;
       lock.checkNotHeld();

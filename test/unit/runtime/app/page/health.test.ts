@@ -18,8 +18,6 @@ const WELL = {
     stoppedPartitions: [],
     retrying: 0,
     lateTimers: null,
-    letters: 0,
-    lastCause: null,
     recent: { handled: [], waiting: [] },
   },
 } as unknown as PipelineFacts;
@@ -42,10 +40,8 @@ health('whatever holds events up is a finding, the worst first', () => {
     labels({
       state: 'paused',
       stoppedPartitions: [1],
-      letters: 2,
-      lastCause: { plugin: 'p', hook: 'h', message: 'm' },
     }),
-    'bad Blocked, warn Paused, warn Dead letters',
+    'bad Blocked, warn Paused',
   );
   assert.is(labels({ parked: 3, parkedKeys: 1 }), 'warn Parked');
   assert.is(labels({ generator: 'failing', generatorProblem: 'no file' }), 'bad Generator failing');

@@ -1,0 +1,191 @@
+/** Two apps share their pipelines over `kafka`. Whichever you ask speaks for both. */
+
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { NonRetryableError, RetryLaterError } from '../../core/events/results/failure.ts';
+import { defineHandler } from '../../core/hooks/define.ts';
+import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
+import type { Dashboard } from '../../runtime/app/page/dashboard.ts';
+import { ownFacts, PROCESSES_PATH } from '../../runtime/app/processes/process-facts.ts';
+import { Sealer } from '../../runtime/app/processes/sealing.ts';
+import { collect } from '../support/collect.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { range } from '../support/handler-rig.ts';
+import { filesWith } from '../support/marked-files.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unchecked } from '../support/unchecked.ts';
+
+const t = suite('scenario/all processes', { timeoutMs: 120_000 });
+
+const PATIENCE = { withinMs: 90_000 };
+const directory = makeTemporaryDirectory('all-processes');
+const log = (): void => {};
+const running = new Set<string>();
+let [server, a, b]: [Runtime, App, App] = unchecked([]);
+
+function appOf(name: string, brokers: string): App {
+  const chat = defineHandler({
+    name: 'chat',
+    state: true,
+    tasks: true,
+    create: () => ({
+      handle: ({ type, redriveof }) => {
+        if (type === 'bad' && redriveof === undefined) throw new NonRetryableError('no');
+        if (type === 'busy') throw new RetryLaterError('busy', 3_600_000);
+        return { state: 1, reply: name, ...(type === 'ask' && { tasks: { answer: {} } }) };
+      },
+      async runTask({ key }, { signal }) {
+        running.add(key);
+        await once(signal, 'abort');
+        running.delete(key);
+      },
+      onTask: () => undefined,
+    }),
+  });
+  const config = {
+    ensemble: { connect: server.connectString, name },
+    propagator: { use: 'kafka', options: { brokers, partitions: 4 } },
+    timeline: { keepMs: 3_600_000 },
+  };
+  const parks = {
+    name: 'parks',
+    topic: 'parks',
+    handler: { use: () => Promise.reject(new NonRetryableError('no')), onPoison: 'park' },
+  };
+  const pipelines = [{ name: 'chat', handler: { concurrency: 20 } }, parks];
+  return defineApp({
+    handlers: [chat],
+    config: unchecked({ ...config, pipelines }),
+    cwd: join(directory.path, name),
+    log,
+  });
+}
+
+const keysOf = (tenant: string) => range(12, (n) => `${tenant}/${n}`);
+const eventsOf = (tenant: string, type: string) => keysOf(tenant).map((partitionkey) => ({ type, partitionkey }));
+const send = (tenant: string, type = 'said') =>
+  Promise.all(eventsOf(tenant, type).map((event) => a.request('chat', event, { timeoutMs: 90_000 })));
+const untilShared = () => eventually(async () => new Set(await send('who')).size === 2, PATIENCE);
+const statesOf = (app: App, tenant: string) => collect(app.states('chat', { prefix: `${tenant}/` }));
+
+async function api<Answer>(app: App, name: string, params = {}): Promise<Answer> {
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(params) };
+  const page = app.page({ base: '/', authorize: () => true });
+  return unchecked(await (await page(new Request(`http://localhost/api/${name}`, init))).json());
+}
+
+/** A process that has its session, and never responds. */
+async function addSilent(publicKey?: string) {
+  const client = server.client();
+  await client.create(`${PROCESSES_PATH}/mute`, JSON.stringify(ownFacts('mute', publicKey)), { mode: 'ephemeral' });
+  return client;
+}
+
+t.before(async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const ensemble = { dataDir: join(directory.path, 'cluster'), clientPort: 0, replicas: 1, kafkaPort };
+  server = await start({ config: { ensemble }, log });
+  [a, b] = [appOf('a', `127.0.0.1:${kafkaPort}`), appOf('b', `127.0.0.1:${kafkaPort}`)];
+  await Promise.all([a.start(), b.start()]);
+  await untilShared();
+});
+
+t.after(async () => {
+  await Promise.all([a?.stop(), b?.stop()]);
+  await server?.close();
+  directory.remove();
+});
+
+t('each shows the running tasks of both, and an erase ends them and leaves the keys in no store or znode', async () => {
+  await send('secret-tenant', 'ask');
+  await eventually(() => running.size === 12, PATIENCE);
+  for (const key of keysOf('secret-tenant'))
+    await eventually(async () => (await collect(a.tasks('chat', key)))[0]?.status === 'running', PATIENCE);
+  const { found, left } = await a.erase({ prefix: 'secret-tenant/' });
+  assert.equal([found?.count, left.filter(({ kind }) => kind === 'process')], [12, []]);
+  assert.equal([await statesOf(a, 'secret-tenant'), await statesOf(b, 'secret-tenant')], [[], []]);
+  assert.equal(
+    ['a', 'b', 'cluster/version-2'].flatMap((folder) => filesWith(join(directory.path, folder), 'secret-tenant')),
+    [],
+  );
+  assert.is((await statesOf(b, 'who')).length, 12);
+  await eventually(() => running.size === 0, PATIENCE);
+});
+
+t('erases that begin in both at once both finish, also with more keys than a znode takes', async () => {
+  await Promise.all([send('one'), send('two')]);
+  await Promise.all([
+    a.erase([...range(3000, (n) => `${n}`.padEnd(200, 'x')), ...keysOf('one')]),
+    b.erase(keysOf('two')),
+  ]);
+  assert.equal([await statesOf(b, 'one'), await statesOf(a, 'two')], [[], []]);
+});
+
+t('a process that does not respond is named, and an erase waits until it has gone', async () => {
+  await send('three');
+  const mute = await addSilent(new Sealer().publicKey);
+  const erasing = a.erase({ prefix: 'three/' });
+  const { findings } = await api<Dashboard>(b, 'dashboard');
+  await eventually(async () => (await statesOf(b, 'three')).length === 0, PATIENCE);
+  await mute.close();
+  assert.ok(findings.some(({ detail }) => detail === 'process mute does not respond'));
+  assert.match((await erasing).left[0]?.detail ?? '', /^process mute has left during the erase/);
+});
+
+t('an erase rejects with the name of a process of an older release', async () => {
+  const mute = await addSilent();
+  const error = await a.erase('ada').catch((thrown) => thrown);
+  await mute.close();
+  assert.match(`${error.code} ${error.message}`, /^ERASE_UNFINISHED .*process mute runs an older/);
+});
+
+t('each page shows and releases the parked events of both', async () => {
+  await a.publish('parks', eventsOf('parked', 'bad'));
+  await eventually(async () => {
+    const card = (await api<Dashboard>(a, 'dashboard')).pipelines.find(({ name }) => name === 'parks');
+    return (
+      card?.parked === 12 && card.findings.some(({ detail }) => detail.startsWith('in process b, failed events block'))
+    );
+  }, PATIENCE);
+  assert.equal(await api(b, 'pipelines.release', { pipeline: 'parks', by: 'dead-letter', everywhere: true }), {
+    released: 12,
+  });
+});
+
+t('each lists the retries of both, also in a timeline', async () => {
+  await a.publish('chat', eventsOf('busy', 'busy'));
+  const list = () => api<unknown[]>(b, 'pipelines.unfinished', { pipeline: 'chat', kind: 'retrying' });
+  await eventually(async () => (await list()).length === 12, PATIENCE);
+  for (const key of keysOf('busy')) await eventually(async () => (await a.timeline(key)).length === 1, PATIENCE);
+});
+
+t("a timeline's event is found on Kafka, also if its offset has changed", async () => {
+  const { topic, id, partition, offset } = (await a.timeline('who/3'))[0]?.event ?? {};
+  for (const at of [offset, 1e15]) {
+    const found = await api<{ key: string; offset: number }>(b, 'events.find', { topic, id, partition, offset: at });
+    assert.equal([found.key, found.offset], ['who/3', offset]);
+  }
+});
+
+t('each lists the dead letters of both, without those that the other has redriven or erased', async () => {
+  await a.publish('chat', eventsOf('dead', 'bad'));
+  await eventually(async () => (await a.deadLetters('chat')).length === 12, PATIENCE);
+  await b.redrive('chat', { filter: { key: 'dead/5' } });
+  await b.erase('dead/6');
+  assert.equal([(await a.deadLetters('chat')).length, (await b.deadLetters('chat')).length], [10, 10]);
+});
+
+t(
+  'an erase covers the partitions of a process that stops meanwhile, whose dead letters stay in the health',
+  async () => {
+    await send('four');
+    await Promise.all([b.stop(), a.erase({ prefix: 'four/' })]);
+    assert.equal(await statesOf(a, 'four'), []);
+    await eventually(async () => (await api<Dashboard>(a, 'dashboard')).pipelines[0]?.letters === 10, PATIENCE);
+  },
+);
+
+t.run();
