@@ -153,6 +153,8 @@ export interface HandlerDefinition<
    * How many events with different keys run concurrently on each thread. The configuration can override it. Default 1.
    */
   readonly concurrency?: number;
+  /** The `keepHandledMs` of its `log` topic, if its pipeline creates that. The configuration can override it. */
+  readonly keepHandledMs?: number | undefined;
   /**
    * Enables state and timers for each key. Pass a Standard Schema for the state, or `true` for any JSON. Default: no
    * state.
@@ -209,7 +211,7 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
 
 const HANDLER_OPTIONS = [
   ...['create', 'topic', 'concurrency', 'timeoutMs', 'retry', 'limits', 'limiter', 'priorities'],
-  ...['state', 'failures', 'tasks', 'entries', 'labels', 'view'],
+  ...['state', 'failures', 'tasks', 'entries', 'labels', 'view', 'keepHandledMs'],
 ];
 
 /** Defines a plugin that provides one handler under the plugin's name. */
@@ -249,13 +251,15 @@ export function defineHandler<
     NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>>,
 ): Plugin {
   const { name, concurrency, state, failures, tasks, entries, labels, view, topic } = definition;
-  const { timeoutMs, retry, limits, limiter, priorities } = definition;
+  const { timeoutMs, retry, limits, limiter, priorities, keepHandledMs } = definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (view !== undefined && (typeof view?.show !== 'function' || typeof view.store !== 'function'))
     throw new TypeError(`handler ${name}: a view needs the functions show and store`);
   if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= 10_000))
     throw new RangeError(`handler ${name}: expected a concurrency from 1 to 10000, found ${concurrency}`);
+  if (keepHandledMs !== undefined && !(Number.isSafeInteger(keepHandledMs) && keepHandledMs >= 1))
+    throw new RangeError(`handler ${name}: expected a whole keepHandledMs of 1 or more, found ${keepHandledMs}`);
   const recipe = {
     ...recipeOf<Options, Handler>(definition, (options, context) => {
       // `withTopic` validates the events against their type, and the runtime checks every result.
@@ -263,6 +267,7 @@ export function defineHandler<
       return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
     }),
     concurrency,
+    keepHandledMs,
     state: state ?? (tasks || entries || labels || undefined),
     failures,
     tasks,

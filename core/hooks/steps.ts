@@ -7,6 +7,7 @@
  */
 
 import type { Delivery, HandlerResult, StatefulResult } from '../events/contracts.ts';
+import type { DiskGate } from '../events/disk/disk-level.ts';
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
 import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
 import type { GeneratorRequestOptions } from '../events/results/reply.ts';
@@ -217,6 +218,8 @@ export type OnDuplicates = (events: readonly CloudEvent[]) => void;
 
 /** Carries the events of one topic from publishers to subscribers: P = T(E). */
 export interface Propagator {
+  /** @internal The disk of a topic in the event log. */
+  readonly diskGate?: DiskGate | undefined;
   /** What a crash can cause: lost events ('at-most-once') or duplicates ('at-least-once'). */
   readonly guarantee: 'at-most-once' | 'at-least-once';
   /** The maximum number of events per `publish` call. */
@@ -406,6 +409,10 @@ export interface TopicReading {
   readonly from: 'start' | 'end';
   /** How many bytes to prefetch for each member. */
   readonly prefetchBytes: number;
+  /** @internal The runtime adds it. */
+  readonly purpose?: StepContext['purpose'];
+  /** @internal For a new topic, from its handler's definition. The runtime adds it. */
+  readonly defaults?: NamedSettings | undefined;
 }
 
 /**
@@ -655,6 +662,8 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly stateless?: boolean;
   /** For handlers: the default `concurrency`. Default 1. */
   readonly concurrency?: number | undefined;
+  /** For handlers: the `keepHandledMs` of a topic that their pipeline creates. */
+  readonly keepHandledMs?: number | undefined;
   /** For handlers: defaults for more of the pipeline's settings. */
   readonly defaults?: HandlerDefaults | undefined;
   /** For handlers: enables state and timers for each key. A schema also validates the state. Default: no state. */

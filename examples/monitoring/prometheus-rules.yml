@@ -29,6 +29,15 @@ groups:
           summary: "{{ $labels.instance }} does not reach its ensemble"
           description: Check the servers that the setting `connect` names, and the network to them. The process goes on by itself.
 
+      - alert: ThreadkeeperDiskLow
+        expr: threadkeeper_disk_low == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} is running out
+          description: Run `npx threadkeeper status`. It names the largest topics, and what would free them.
+
       - alert: ThreadkeeperDiskNotWritable
         expr: threadkeeper_storage_writable == 0
         for: 1m

@@ -8,7 +8,7 @@ export function orderConfig(options: { readonly graceMs: number }) {
   return defineConfig({
     strict: true,
     ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
-    propagator: 'log',
+    propagator: { use: 'log', options: { keepHandledMs: 7 * 86_400_000 } },
     pipelines: [{ name: 'orders', topic: orders.name, handler }],
   });
 }

@@ -9,7 +9,7 @@ export function shopConfig(options: { readonly paymentsUrl: string; readonly unp
   return defineConfig({
     strict: true,
     ensemble: { replicas: 1, clientPort: 0, dataDir: './data', ui: { port: 0 } },
-    propagator: 'log',
+    propagator: { use: 'log', options: { keepHandledMs: 7 * 86_400_000 } },
     timeline: { keepMs: 7 * 24 * 3_600_000 },
     topics: { [orders.name]: { partitions: 4 } },
     pipelines: [

@@ -37,6 +37,8 @@ const options = fields({
   retentionMs: setting(optional(number(count))),
   /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit (the default for a new topic). */
   retentionBytes: setting(optional(number(count))),
+  /** Delete events of this age in milliseconds once every consumer group has handled them. `null`: keep them (the default for a new topic, except a job's). */
+  keepHandledMs: setting(optional(number(count))),
   /** `delete` old events (the default for a new topic), `compact` to the last event of each key, or `both`. */
   cleanup: setting(oneOf(['delete', 'compact', 'both'])),
   /** Compression of the segment files: `none` for a new topic. */
@@ -66,6 +68,7 @@ const CHANGE_LOG = {
   cleanup: 'compact',
   retentionMs: null,
   retentionBytes: null,
+  keepHandledMs: undefined,
   dedupeMs: 0,
 } as const;
 
@@ -73,12 +76,23 @@ const CHANGE_LOG = {
 const LETTERS = { cleanup: 'delete' } as const;
 
 /** They wait for a person, so the retention of their pipeline's topic does not apply. One that was set for their own topic does. */
-function retentionOfLetters({ retentionMs, retentionBytes }: Partial<Options>) {
-  return { retentionMs: retentionMs && null, retentionBytes: retentionBytes && null };
+function retentionOfLetters({ retentionMs, retentionBytes, keepHandledMs }: Partial<Options>) {
+  return {
+    retentionMs: retentionMs && null,
+    retentionBytes: retentionBytes && null,
+    keepHandledMs: keepHandledMs && null,
+  };
 }
 
 /** A reply is read at once, or never. */
-const REPLIES = { partitions: 1, cleanup: 'delete', retentionMs: 3_600_000, segmentMs: 600_000, dedupeMs: 0 } as const;
+const REPLIES = {
+  partitions: 1,
+  cleanup: 'delete',
+  retentionMs: 3_600_000,
+  segmentMs: 600_000,
+  keepHandledMs: undefined,
+  dedupeMs: 0,
+} as const;
 
 const KEPT = { replies: REPLIES, events: {}, letters: LETTERS, state: CHANGE_LOG };
 

@@ -25,6 +25,7 @@ const PUT_ASIDE = /\.(cut-[\d-]+|damaged)$/;
 /** A journal lives for about five seconds. */
 const COPIES_WAIT_MS = 10_000;
 const LOOK_MS = 50;
+const BYTES_PER_ERASE = 512 << 20;
 
 interface LocalTopicsOptions {
   /** Null with an external ensemble. */
@@ -57,9 +58,16 @@ export class EventLogTopics implements LocalTopics {
 
   async erase(topic: string, { rule, ends, isDryRun }: Parameters<LocalTopics['erase']>[1]) {
     const partitions = await this.#partitionsOf(topic);
-    const erased = await Promise.all(
-      partitions.map((one) => one.erase({ rule, before: ends[one.index] ?? 0, isDryRun })),
-    );
+    // Each partition writes a copy of a segment, and the disk's reserve has room for one.
+    const { freeBytes = Infinity } = (await this.#eventLog?.())?.upkeep.disk?.status ?? {};
+    const atOnce = Math.max(1, Math.floor(freeBytes / BYTES_PER_ERASE));
+    const erased = [];
+    for (let at = 0; at < partitions.length; at += atOnce) {
+      const some = partitions.slice(at, at + atOnce);
+      erased.push(
+        ...(await Promise.all(some.map((one) => one.erase({ rule, before: ends[one.index] ?? 0, isDryRun })))),
+      );
+    }
     const advice = `accept its loss with threadkeeper events losses ${topic} --accept, and erase again`;
     const damaged = erased.flatMap((one) => one.damaged).map((path) => fileLeft(`${path} is damaged: ${advice}`));
     const putAside = partitions.flatMap(({ index }) => this.#putAsideIn(join(topic, String(index))));

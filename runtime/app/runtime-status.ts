@@ -2,7 +2,7 @@
 
 import type { Mismatch } from '../../core/events/plan/mismatches.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
-import type { BackupStatus, DamagedPartition } from '../ensemble/admin/metrics/runtime-report.ts';
+import type { BackupStatus, DamagedPartition, DiskStatus } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
 import type { PipelinesStatus } from '../events/pipeline/status/pipeline-status.ts';
@@ -30,6 +30,8 @@ export interface RuntimeStatus {
   readonly damaged?: readonly DamagedPartition[];
   /** What removed or changed pipelines have left behind. Absent if nothing. */
   readonly leftBehind?: readonly Mismatch[];
+  /** The disk of the data directory. Absent unless the event log has files there. */
+  readonly disk?: DiskStatus;
   /** The continuous backup. Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;
   /** The health of plugins that report it. */

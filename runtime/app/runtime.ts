@@ -143,6 +143,8 @@ export class Runtime extends Operations {
   #registry: RegistryServer | null = null;
   readonly #clients = new Set<ObservableClient>();
   #pipelines: Pipelines | null = null;
+  /** Configured, but left to another process. */
+  #otherPipelines: Config['pipelines'] = [];
   #liveConfig: LiveConfig | null = null;
   #catalog: PipelineCatalog | null = null;
   #places: TopicPlaces | null = null;
@@ -185,8 +187,10 @@ export class Runtime extends Operations {
       const znodes = clientZnodes(() => this.#clientForCommits());
       const moves = await openingMoves(znodes, log, this.#ending.signal);
       const firstOffset = restoreOf(replicas.config)?.firstOffset;
-      const eventLog = await openEventLog({ ensemble: replicas, inMemory, log, znodes, firstOffset });
+      const { dataDir } = replicas.config;
+      const eventLog = await openEventLog({ ensemble: replicas, inMemory, dataDir, log, znodes, firstOffset });
       await eventLog.followMoves(moves);
+      eventLog.upkeep.start((topic) => this.#readersOf(topic));
       return eventLog;
     };
     this.#connect = connect;
@@ -405,6 +409,7 @@ export class Runtime extends Operations {
     const leftBehind = this.#catalog?.leftBehind ?? [];
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
+    const disk = this.#openLog?.upkeep.disk?.status;
     return {
       ...(isHere(ensemble) ? {} : { connection: ensemble.connection }),
       replicas: (isHere(ensemble) ? await ensemble.inspect() : []).map((status) => ({
@@ -413,6 +418,7 @@ export class Runtime extends Operations {
       })),
       pipelines: this.#pipelines?.status() ?? { pipelines: [], topics: [] },
       ...(isHere(ensemble) ? {} : { processes: await this.processes() }),
+      ...(disk && { disk }),
       ...(damaged.length === 0 ? {} : { damaged }),
       ...(leftBehind.length === 0 ? {} : { leftBehind }),
       ...(this.#backup === undefined ? {} : { backup: this.#backup.status }),
@@ -568,6 +574,7 @@ export class Runtime extends Operations {
       import('../kit/bus/control.ts'),
     ]);
     const config = wantsPipelines ? whole : { ...whole, propagator: null, topics: {}, pipelines: [] };
+    if (!wantsPipelines) this.#otherPipelines = whole.pipelines;
     const eventLog: EventLogAccess = {
       topic: async (name, ...asked) => {
         const log = await this.eventLog();
@@ -651,6 +658,12 @@ export class Runtime extends Operations {
   get #startedCatalog(): PipelineCatalog {
     if (this.#catalog === null) throw new RangeError('the runtime is still starting: try again');
     return this.#catalog;
+  }
+
+  #readersOf(topic: string): readonly string[] | null {
+    if (this.#pipelines === null) return null;
+    const all = [...this.#pipelines.config.pipelines, ...this.#otherPipelines];
+    return all.flatMap((one) => (one.topic === topic && isReader(one) ? one.storedName : []));
   }
 
   /** Members of a group share its events, so a consumer would take them from the pipeline. */

@@ -36,14 +36,13 @@ async function savedRound(directory: string): Promise<number> {
 
 t('after any damage to any file, the store is an earlier save or reports damage, and verify agrees', async () => {
   const [sound, directory] = [join(root.path, 'sound'), join(root.path, 'damaged')];
-  // Closing moves rounds 1 and 2 into the file. The copy is taken while 3 and 4 are in the write-ahead log.
+  // The copy is taken while the store is open, with its write-ahead log, which each save empties.
   for (const round of [1, 3]) {
     const store = await openStore({ directory, cacheBytes: 0 });
     await Promise.all([saveRound(store, round), saveRound(store, round + 1)]);
     cpSync(directory, sound, { recursive: true });
     await store.close();
   }
-  // The log hides most pages of the file, so a closed store is damaged too.
   const closed = join(root.path, 'closed');
   cpSync(directory, closed, { recursive: true });
   const files = [sound, closed].flatMap((source) => readdirSync(source).map((name) => ({ source, name })));
@@ -64,7 +63,7 @@ t('after any damage to any file, the store is an earlier save or reports damage,
       outcomes.add(round);
     }
   }
-  assert.ok(outcomes.has(null) && outcomes.has(2), [...outcomes].join());
+  assert.ok(outcomes.has(null) && outcomes.has(4), [...outcomes].join());
 });
 
 t('a store that is damaged while it is open works again after clear', async () => {

@@ -91,6 +91,8 @@ function samplesOfTrouble(runtime: Runtime): readonly Sample[] {
   const pipelines = runtime.pipelines.status().pipelines.map((one) => ({ ...one, discarded: { late: 1 } }));
   const damaged = [{ topic: 'orders', partition: 0, stoppedFor: 'a test', losses: [] }];
   const counts = { transactions: 0, marks: 0, moveRounds: 0, movedPartitions: 0, movePauseMs: 0 };
+  const largest = [{ name: 'topic orders', topic: 'orders', bytes: 9, fix: 'a test' }];
+  const disk = { state: 'low', freeBytes: 1, totalBytes: 10, problem: 'a test', largest } as const;
   const families = [
     ...connectedFamilies({ pipelines, topics: [] }, true),
     ...backupFamilies({
@@ -102,7 +104,7 @@ function samplesOfTrouble(runtime: Runtime): readonly Sample[] {
       requests: 0,
       sentBytes: 0,
     }),
-    ...eventLogFamilies({ ...counts, damaged, topics: [], groups: [] }),
+    ...eventLogFamilies({ ...counts, damaged, disk, topics: [], groups: [] }),
   ];
   return families
     .filter(({ name }) => !samples.some((sample) => sample.name === name))

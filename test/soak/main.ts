@@ -19,6 +19,7 @@ import { scaleSoak } from './scale-soak.ts';
 import { sharedPartitionsSoak } from './shared-partitions-soak.ts';
 import { tasksSoak } from './tasks-soak.ts';
 import { fanOutSoak, workflowsSoak } from './workflows-soak.ts';
+import { yearSoak } from './year-soak.ts';
 
 /** Each resolves to what went wrong, or null. */
 const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | null>>> = {
@@ -44,6 +45,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   workflows: (options) => workflowsSoak('log', options),
   'workflows-kafka': (options) => workflowsSoak('kafka', options),
   cluster: clusterSoak,
+  year: yearSoak,
 };
 
 /** The same command once more: node hears what all its threads are to load when it starts, and not later. */

@@ -18,6 +18,7 @@ export interface SoakOptions {
   readonly commits: number;
   readonly events: number;
   readonly runs: number;
+  readonly months: number;
   readonly clockJumps: boolean;
   readonly fewDescriptors: boolean;
   readonly kafkaClient: boolean;
@@ -102,6 +103,12 @@ export const HELP = `npm run soak -- <name> [options]
                  must be done, wholly undone, or a dead letter for a removed undo, and no committed step may run again
     --runs N           how many (10000)
 
+  year           jobs, runs, streams and tenants on a fast clock, with the settings of init, a heap of 256 MB and a small volume that
+                 a burst fills: nothing acknowledged may be lost, and disk and heap must end within 1.3 times of the second month's.
+                 It needs Linux and unshare
+    --runs N           how many runs each day, and as many jobs (100)
+    --months N         how long; below 4 there is no burst (12)
+
   fan-out        one run calls its children, 10 at a time, through a kill and two deploys that change its code
     --runs N           how many children (5000)
 
@@ -137,7 +144,8 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     seconds: count('seconds', values.seconds, name === 'busy' || name === 'backup' ? 300 : 60),
     commits: count('commits', values.commits, 100_000),
     events: count('events', values.events, name.startsWith('tasks') ? 10_000 : 1_000_000),
-    runs: count('runs', values.runs, name === 'fan-out' ? 5000 : 10_000),
+    runs: count('runs', values.runs, name === 'fan-out' ? 5000 : name === 'year' ? 100 : 10_000),
+    months: count('months', values.months, 12),
     clockJumps: values['clock-jumps'] ?? false,
     fewDescriptors: values['few-descriptors'] ?? false,
     kafkaClient: values['kafka-client'] ?? false,
@@ -163,6 +171,7 @@ function parse(args: readonly string[]) {
         commits: { type: 'string' },
         events: { type: 'string' },
         runs: { type: 'string' },
+        months: { type: 'string' },
         'clock-jumps': { type: 'boolean' },
         'few-descriptors': { type: 'boolean' },
         'kafka-client': { type: 'boolean' },

@@ -18,10 +18,10 @@ export interface RecordAtOffset {
 }
 
 /** The settings by which a topic deletes records. */
-export type Deletion = Pick<TopicSettings, 'retentionMs' | 'retentionBytes' | 'cleanup'>;
+export type Deletion = Pick<TopicSettings, 'retentionMs' | 'retentionBytes' | 'keepHandledMs' | 'cleanup'>;
 
-export function deletesAnything({ retentionMs, retentionBytes, cleanup }: Deletion): boolean {
-  return retentionMs !== null || retentionBytes !== null || cleanup !== 'delete';
+export function deletesAnything({ retentionMs, retentionBytes, keepHandledMs, cleanup }: Deletion): boolean {
+  return retentionMs !== null || retentionBytes !== null || keepHandledMs != null || cleanup !== 'delete';
 }
 
 export function isSameRecord(a: RecordAtOffset, b: RecordAtOffset): boolean {
@@ -82,11 +82,12 @@ export function relate({ source, copy, isEqual, mayBeDeleted }: Pair): Relation 
 
 /** Whether a topic with these settings may have deleted the record by now. @param isFirst  none before it was found */
 export function mayDelete(
-  { retentionMs, retentionBytes, cleanup }: Deletion,
+  { retentionMs, retentionBytes, keepHandledMs, cleanup }: Deletion,
   { record: { key }, timeMs }: RecordAtOffset,
   { nowMs, isFirst }: { readonly nowMs: number; readonly isFirst: boolean },
 ): boolean {
   if (cleanup !== 'delete' && key !== null) return true;
   if (cleanup === 'compact') return false;
-  return (retentionMs !== null && timeMs < nowMs - retentionMs) || (retentionBytes !== null && isFirst);
+  const keepMs = Math.min(retentionMs ?? Infinity, keepHandledMs ?? Infinity);
+  return timeMs < nowMs - keepMs || (retentionBytes !== null && isFirst);
 }

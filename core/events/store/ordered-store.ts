@@ -16,6 +16,8 @@ export interface OrderedStore {
   readonly mark: string | null;
   /** The memory that unsaved changes take, including those that are being written. */
   readonly unsavedBytes: number;
+  /** More unsaved changes than this might not fit on its disk. Default: no limit. */
+  readonly unsavedBytesMax?: number;
   get(key: string): string | null;
   keys(range: KeyRange): string[];
   /** Null deletes the key. The empty string is a value, and the cheapest. */

@@ -23,6 +23,8 @@ export interface TopicSettings {
   readonly retentionMs: number | null;
   /** The partition size above which the oldest segments are deleted. Default null: no limit. */
   readonly retentionBytes: number | null;
+  /** The age after which events are deleted if every consumer group has handled them. Absent or null: never. */
+  readonly keepHandledMs?: number | null;
   /**
    * `delete` removes events by age and size, `compact` keeps only the last event of each key, and `both` does both.
    * Default `delete`.
@@ -122,6 +124,7 @@ export function parseSettings(path: string, data: Uint8Array): TopicSettings {
     fsync: oneOf(path, fields, 'fsync', [true, false]),
     retentionMs: optionalNumber(path, fields, 'retentionMs'),
     retentionBytes: optionalNumber(path, fields, 'retentionBytes'),
+    ...(fields.keepHandledMs === undefined ? {} : { keepHandledMs: optionalNumber(path, fields, 'keepHandledMs') }),
     cleanup: oneOf(path, fields, 'cleanup', ['delete', 'compact', 'both']),
     compression: oneOf(path, fields, 'compression', ['none', 'gzip', 'snappy']),
     segmentBytes: wholeNumber(path, fields, 'segmentBytes', 1),

@@ -1,6 +1,7 @@
 /** `threadkeeper backup`: copies one moment of a running process into a folder, and shows its progress. */
 
 import { resolve } from 'node:path';
+import { sizeText } from '../../../core/events/disk/disk-text.ts';
 import { isSystemError, messageOf } from '../../../core/kit/errors.ts';
 import { formatZxid } from '../../../core/kit/zxid.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
@@ -14,7 +15,6 @@ import { ExitCode } from './exit-code.ts';
 /** How often the progress is shown: in place on a terminal, otherwise as lines. */
 const PROGRESS_EVERY_MS = { terminal: 100, lines: 2000 };
 const CLEAR_LINE = '\r\x1b[K';
-const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 /** What `--json` prints. */
 export interface BackupReport {
@@ -104,9 +104,4 @@ function reportText(report: BackupReport): string {
     `${directory} holds the backup of ${time} (zxid ${zxid}, topics: ${topics}, partitions: ${partitions})`,
     `${sizeText(bytes)} in ${files} files, ${sizeText(copiedBytes)} copied; writers paused for ${pauseMs} ms`,
   ].join('\n');
-}
-
-function sizeText(bytes: number): string {
-  const unit = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${unit === 0 ? bytes : (bytes / 1024 ** unit).toFixed(1)} ${UNITS[unit]}`;
 }

@@ -1,5 +1,6 @@
 /** `threadkeeper status` and `threadkeeper debug`: print the state of a running process, or inject faults into it. */
 
+import { partText } from '../../../core/events/disk/disk-text.ts';
 import { textOfMismatch } from '../../../core/events/plan/mismatches.ts';
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
@@ -50,6 +51,7 @@ export function formatStatus(status: RuntimeStatus): string {
     ...pipelines.topics.flatMap(({ name, dropped }) =>
       dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
     ),
+    ...formatDisk(status),
     ...formatBackup(status),
     ...formatDamage(damaged),
     ...(leftBehind.length === 0 ? [] : ['', ...leftBehind.map(textOfMismatch)]),
@@ -84,6 +86,10 @@ function formatReplicas(replicas: RuntimeStatus['replicas']): string {
   });
   const heads = ['replica', 'role', 'port', ...portColumns.map(({ head }) => head), 'zxid', 'lag'];
   return formatTable([...heads, 'znodes', 'sessions', 'connections', 'watches'], rows);
+}
+
+function formatDisk({ disk }: RuntimeStatus): readonly string[] {
+  return disk?.problem == null ? [] : ['', disk.problem, ...disk.largest.map((part) => `  ${partText(part)}`)];
 }
 
 function formatBackup({ backup }: RuntimeStatus): readonly string[] {

@@ -44,6 +44,8 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     const other = path.reduce(fieldOf, named?.propagator.options) ?? wanted;
     if (use === 'memory' && option !== 'partitions') {
       problems.push({ key, expected: 'nothing, because the topic is in memory: set a propagator, such as log', found });
+    } else if (use === 'kafka' && option === 'keepHandledMs') {
+      problems.push({ key, expected: 'nothing, because it does not apply on Kafka: use retentionMs', found });
     } else if (other !== wanted) {
       const expected = `the same as ${chosen.key}.options.${path.join('.')} (${JSON.stringify(other)}), or only one of them`;
       problems.push({ key, expected, found });

@@ -1,6 +1,7 @@
 /** Decides whether work is getting done, and if not, why. A pure function of the status; the page shows its findings. */
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
+import { partText } from '../../../core/events/disk/disk-text.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
@@ -87,7 +88,13 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
     if (state === 'failing') findings.push(bad('Plugin failing', `${plugin}: ${detail}`));
     if (state === 'degraded') findings.push(warn('Plugin degraded', `${plugin}: ${detail}`));
   }
-  const { backup } = status;
+  const { backup, disk } = status;
+  if (disk?.problem != null) {
+    const advice = `Free up space. ${disk.largest.map((part) => `${partText(part).replace(/^./, (first) => first.toUpperCase())}.`).join(' ')}`;
+    findings.push(
+      disk.state === 'full' ? bad('Disk full', disk.problem, advice) : warn('Disk low', disk.problem, advice),
+    );
+  }
   if (backup !== undefined && (backup.problem !== null || backup.isLate)) {
     const age = `a lost disk would lose ${backup.safeAtMs === null ? 'everything' : `the last ${count(Math.round(backup.ageMs / 1000), 'second')}`}`;
     findings.push(

@@ -12,6 +12,8 @@
  *       uncache           int id · int handle          the next reads go to the files
  *       accept            int id · int handle · int count · { long first · long next }      losses that an operator gives up on
  *       erase             int id · int handle · string request (JSON)      see `EraseRequest`
+ *       trim              int id · int handle · long offset      deletes the events below it
+ *       space             int id · int handle · string rules (JSON)      see `SpaceRules`
  *       replay            int id · string prefix       the journals of ended owners whose names begin with it
  *     from the owner
  *       kafka             the response, in no order
@@ -47,6 +49,8 @@ export const LinkFrame = {
   accept: 11,
   uncache: 12,
   erase: 13,
+  trim: 14,
+  space: 15,
 } as const;
 
 /** A transaction whose marker is missing in a partition. */

@@ -1,6 +1,7 @@
 /** The owner's end of the link to the event log: opens and closes partitions for it, and serves its requests as those of any client. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { SpaceRules } from '../../../core/events/disk/disk-level.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { decodeRequestHeader } from '../../../core/events/kafka/frames.ts';
 import type { Loss } from '../../../core/events/records/loss.ts';
@@ -98,6 +99,10 @@ export class OwnerService {
         return this.#answerAfter(id, this.#accept(reader));
       case LinkFrame.erase:
         return this.#erase(id, reader.readInt(), JSON.parse(reader.readString() ?? ''));
+      case LinkFrame.trim:
+        return this.#answerAfter(id, this.#trim(reader.readInt(), reader.readLong()));
+      case LinkFrame.space:
+        return this.#answerAfter(id, this.#setSpaceRules(reader.readInt(), JSON.parse(reader.readString() ?? '')));
       case LinkFrame.forget:
         return this.#answerAfter(id, this.#forget(reader.readString() ?? ''));
       case LinkFrame.remove:
@@ -198,6 +203,18 @@ export class OwnerService {
   async #uncache(handle: number): Promise<void> {
     const home = this.#homes.get(handle);
     if (home !== undefined) this.broker.uncache(home);
+  }
+
+  async #trim(handle: number, offset: number): Promise<void> {
+    const home = this.#homes.get(handle);
+    if (home === undefined || home.isClosed) return;
+    home.log.removeBefore(offset);
+    home.onSynced();
+  }
+
+  async #setSpaceRules(handle: number, rules: SpaceRules): Promise<void> {
+    const log = this.#homes.get(handle)?.log;
+    if (log !== undefined) log.spaceRules = rules;
   }
 
   async #accept(reader: JuteReader): Promise<void> {

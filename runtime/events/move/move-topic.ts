@@ -47,6 +47,8 @@ export interface MoveReport {
   /** How many offsets arrived in the meantime and are not copied yet. */
   readonly behind: number;
   readonly groups: readonly GroupOutcome[];
+  /** The source's `keepHandledMs`, which does not apply on Kafka. */
+  readonly keepHandledMs?: number;
 }
 
 interface GroupOutcome {
@@ -126,6 +128,7 @@ export class TopicCopy {
       deletedThere: sum(partitions.map(({ deletedThere }) => deletedThere)),
       behind: await this.behind(),
       groups: outcomes,
+      ...(source.settings.keepHandledMs != null && { keepHandledMs: source.settings.keepHandledMs }),
     };
   }
 

@@ -7,6 +7,8 @@ import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 
 /** Keeps numbered records. The store makes one asynchronous call at a time, and may read during any of them. */
 export interface Engine {
+  /** On its disk, as of the last write. Default: plenty. */
+  readonly freeBytes?: number;
   read(id: number): string | undefined;
   write(records: RecordChanges): Promise<void>;
   purge(): Promise<void>;
@@ -47,6 +49,11 @@ export class DiskStore implements OrderedStore {
 
   get unsavedBytes(): number {
     return this.#unwritten.reduce((sum, { bytes }) => sum + bytes, this.#openTree?.changedBytes ?? 0);
+  }
+
+  /** A save writes its changes twice, and all pipelines share the disk. */
+  get unsavedBytesMax(): number {
+    return Math.max(256 << 10, (this.#engine.freeBytes ?? Infinity) / 64);
   }
 
   get(key: string): string | null {

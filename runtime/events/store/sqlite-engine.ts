@@ -1,6 +1,8 @@
 /**
  * SQLite as the store's engine: one table of numbered records. libsql closes a connection only when its statements are garbage
  * collected, so the file is attached to a connection in memory, and detached to close it.
+ *
+ * The file gives back the pages of deleted records (E381), and neither that nor a purge needs room for a copy.
  */
 
 import { existsSync, renameSync, rmSync } from 'node:fs';
@@ -13,6 +15,7 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { preciseMs } from '../../kit/clock.ts';
+import { spaceAt } from '../shared/free-space.ts';
 import type { Engine } from './disk-store.ts';
 import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
 
@@ -27,10 +30,15 @@ const NEXT_FILE = 'next.sqlite';
 /** How long a write may hold the event loop, and how many records a purge copies in about that time. */
 const TURN_MS = 4;
 const COPIES_PER_TURN = 2000;
+/** Few, because a record may have a megabyte. */
+const MOVES_AT_ONCE = 8;
 /** A call of the library costs more than a small row. */
 const ROWS_PER_PUT = 32;
 const CACHE_KIB = 1024;
-const WAL_LIMIT_BYTES = 16 * 1024 * 1024;
+const PAGE_BYTES = 4096;
+const PAGES_PER_TURN = 256;
+/** Free pages that are not worth giving back. */
+const SPARE_PAGES = 16;
 const NO_LOCKS = process.platform === 'win32' ? 'win32-none' : 'unix-none';
 const PUT = 'INSERT OR REPLACE INTO store.records VALUES (?, ?)';
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -77,6 +85,7 @@ export function removeFiles(directory: string): void {
 type Statements = Readonly<Record<'read' | 'put' | 'putMany' | 'remove', Statement>>;
 
 export class SqliteEngine implements Engine {
+  freeBytes = Infinity;
   readonly #path: string;
   readonly #nextPath: string;
   readonly #database = connect();
@@ -85,6 +94,8 @@ export class SqliteEngine implements Engine {
   /** A `clear` has not deleted the file yet. */
   #isObsolete = false;
   #isClosed = false;
+  /** While a purge moves the records: reads those that have left the file. */
+  #readMoved: Statement | null = null;
   /** Why a read has ended the transaction of the running write. */
   #writeFailure: unknown = null;
 
@@ -103,7 +114,7 @@ export class SqliteEngine implements Engine {
   read(id: number): string | undefined {
     const isWriting = this.#isWriting;
     try {
-      const row = this.#open().read.get(id) as { bytes: Uint8Array | null } | undefined;
+      const row = (this.#open().read.get(id) ?? this.#readMoved?.get(id)) as { bytes: Uint8Array | null } | undefined;
       return row?.bytes == null ? undefined : UTF8.decode(row.bytes);
     } catch (cause) {
       if (!isWriting) throw readFailure(id, cause);
@@ -145,21 +156,64 @@ export class SqliteEngine implements Engine {
     } catch (error) {
       this.#rollBack();
       throw translate(error);
+    } finally {
+      // After a failure too, or the write-ahead log would keep a full disk full. The next write tries again.
+      await this.#shrink().catch(() => {});
     }
+  }
+
+  async #shrink(): Promise<void> {
+    this.#emptyLog();
+    const [pages, spare] = [this.#pragma('page_count'), this.#pragma('freelist_count')];
+    if (spare <= Math.max(SPARE_PAGES, Math.min(pages / 8, this.freeBytes / PAGE_BYTES / 16))) return;
+    if (this.#canShrink) await this.#dropFreePages();
+    else if (this.#hasRoomForCopy) await this.purge();
+  }
+
+  /** Files from before data format 10 cannot, but their copies can. */
+  get #canShrink(): boolean {
+    return this.#pragma('auto_vacuum') !== 0;
+  }
+
+  get #hasRoomForCopy(): boolean {
+    return 2 * PAGE_BYTES * (this.#pragma('page_count') - this.#pragma('freelist_count')) < this.freeBytes;
+  }
+
+  async #dropFreePages(): Promise<void> {
+    for (let spare = this.#pragma('freelist_count'); spare > 0; spare -= PAGES_PER_TURN) {
+      this.#database.exec(`PRAGMA store.incremental_vacuum(${PAGES_PER_TURN})`);
+      this.#emptyLog();
+      await nextTurn();
+    }
+  }
+
+  #emptyLog(): void {
+    this.#database.exec('PRAGMA store.wal_checkpoint(TRUNCATE)');
+    this.freeBytes = spaceAt(this.#path)?.freeBytes ?? Infinity;
+  }
+
+  #pragma(name: string): number {
+    return Number(propertiesOf(this.#database.prepare(`PRAGMA store.${name}`).get())[name]);
   }
 
   /** Copies the records to a new file. `secure_delete` misses copies that SQLite leaves when it moves rows, and `VACUUM` blocks. */
   async purge(): Promise<void> {
+    let isMoving = false;
     try {
       this.#open();
-      await this.#copyRecords();
+      this.#emptyLog();
+      isMoving = !this.#hasRoomForCopy && this.#pragma('page_count') > PAGES_PER_TURN;
+      if (isMoving && !this.#canShrink) throw new Error('its file is from an earlier release');
+      await this.#copyRecords(isMoving ? 'move' : 'copy');
       // Otherwise a crash could leave the old log beside the new file.
-      this.#database.exec('PRAGMA store.wal_checkpoint(TRUNCATE)');
+      this.#emptyLog();
       this.#detach();
       renameSync(this.#nextPath, this.#path);
       this.#open();
     } catch (error) {
       removeFile(this.#nextPath);
+      if (isMoving)
+        throw new StoreDamageError(`the disk has no room for a copy, and it cannot be moved: ${messageOf(error)}`);
       throw translate(error);
     }
   }
@@ -185,13 +239,15 @@ export class SqliteEngine implements Engine {
     if (this.#statements !== null) return this.#statements;
     if (this.#isObsolete) removeFile(this.#path);
     this.#isObsolete = false;
-    if (!existsSync(this.#path)) nodeFileSystem.makeDirectory(dirname(this.#path));
+    const isNew = !existsSync(this.#path);
+    if (isNew) nodeFileSystem.makeDirectory(dirname(this.#path));
     const statements = this.#attach(
       this.#path,
-      `PRAGMA store.synchronous = OFF; PRAGMA store.journal_mode = WAL; PRAGMA store.journal_size_limit = ${WAL_LIMIT_BYTES};
+      `PRAGMA store.synchronous = OFF; ${isNew ? 'PRAGMA store.auto_vacuum = INCREMENTAL;' : ''} PRAGMA store.journal_mode = WAL;
        CREATE TABLE IF NOT EXISTS store.${TABLE};`,
     );
     removeFile(this.#nextPath);
+    this.freeBytes = spaceAt(this.#path)?.freeBytes ?? Infinity;
     return statements;
   }
 
@@ -225,18 +281,35 @@ export class SqliteEngine implements Engine {
     if (this.#isWriting) this.#database.exec('ROLLBACK');
   }
 
-  async #copyRecords(): Promise<void> {
+  /** A move takes the head first, so after a crash the store is found damaged, and is rebuilt. */
+  async #copyRecords(mode: 'copy' | 'move'): Promise<void> {
     const database = this.#database;
     database.prepare('ATTACH ? AS next').run(this.#nextPath);
     try {
-      database.exec(`PRAGMA next.synchronous = OFF; PRAGMA next.journal_mode = MEMORY; CREATE TABLE next.${TABLE}`);
+      database.exec(`PRAGMA next.synchronous = OFF; PRAGMA next.journal_mode = MEMORY; PRAGMA next.auto_vacuum = INCREMENTAL;
+        CREATE TABLE next.${TABLE}`);
       const copy = database.prepare(
         `INSERT INTO next.records SELECT * FROM store.records
-         WHERE id > (SELECT coalesce(max(id), -1) FROM next.records) ORDER BY id LIMIT ${COPIES_PER_TURN}`,
+         WHERE id > (SELECT coalesce(max(id), -1) FROM next.records) ORDER BY id LIMIT ${mode === 'copy' ? COPIES_PER_TURN : MOVES_AT_ONCE}`,
       );
-      while (copy.run().changes > 0) await nextTurn();
+      if (mode === 'move') await this.#move(copy);
+      else while (copy.run().changes > 0) await nextTurn();
     } finally {
+      this.#readMoved = null;
       database.exec('DETACH next');
+    }
+  }
+
+  async #move(copy: Statement): Promise<void> {
+    const database = this.#database;
+    const size = database.prepare('PRAGMA next.page_count');
+    const pages = (): number => Number(propertiesOf(size.get()).page_count);
+    this.#readMoved = database.prepare('SELECT CAST(text AS BLOB) AS bytes FROM next.records WHERE id = ?');
+    for (let freedAt = 0; copy.run().changes > 0; ) {
+      if (pages() - freedAt < PAGES_PER_TURN) continue;
+      freedAt = pages();
+      database.exec('DELETE FROM store.records WHERE id <= (SELECT max(id) FROM next.records)');
+      await this.#dropFreePages();
     }
   }
 }

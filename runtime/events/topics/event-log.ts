@@ -47,6 +47,8 @@ import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
 import { scanPartition, scanTopic } from './consume/topic-scan.ts';
+import type { Volume } from './disk/disk-usage.ts';
+import { Upkeep } from './disk/upkeep.ts';
 import type { ReadBudget } from './event-count.ts';
 import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.ts';
 import { GroupCoordinator } from './groups/group-coordinator.ts';
@@ -80,6 +82,8 @@ export interface EventLogOptions {
   readonly run: string;
   /** After a restore: new records and producers get no lower number. */
   readonly firstOffset?: number | undefined;
+  /** @internal The disk to watch. */
+  readonly volume?: Volume | undefined;
 }
 
 /** Services that in-process members and Kafka clients share, so that both can join the same group. */
@@ -95,6 +99,8 @@ export class EventLog implements EventLogAccess {
   readonly groupServices: GroupServices;
   /** Coordinates the transactions of Kafka clients. */
   readonly clientTransactions: TransactionCoordinator;
+  /** @internal */
+  readonly upkeep: Upkeep;
   readonly #options: EventLogOptions;
   /** The topics for which `publish` has warned of a duplicate. */
   readonly #withDuplicates = new WeakSet<TopicLog>();
@@ -134,6 +140,16 @@ export class EventLog implements EventLogAccess {
       signal,
     };
     this.#placement = new OwnerPlacement({ hosts, znodes: this.#znodes, seams, signal, topics: this.#topics });
+    this.upkeep = new Upkeep({
+      ...this.groupServices,
+      volume: options.volume,
+      topics: this.#topics,
+      groupsOf: async (topic) => [
+        ...((await groupsByTopic([topic], this.groupServices)).get(topic) ?? []),
+        ...this.#groupsOn(topic).flatMap(({ name, memberCount }) => (memberCount > 0 ? name : [])),
+      ],
+      isMoving: (topic) => this.#refusalOf(topic) !== null || this.#intakes.has(topic),
+    });
     this.#producerIds = new ProducerIds(this.#znodes, options.firstOffset);
     this.clientTransactions = new TransactionCoordinator({
       znodes: this.#znodes,
@@ -169,12 +185,14 @@ export class EventLog implements EventLogAccess {
   /** For propagators: opens a topic whose subscriptions use the given `reading` options. */
   async topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<Propagator> {
     const release = this.#uses.begin(name);
-    const topic = await this.#openGrown(name, settings).catch((error: unknown) => {
+    const topic = await this.#openGrown(name, settings, reading.defaults).catch((error: unknown) => {
       release();
       throw error;
     });
+    this.upkeep.onUse(topic, reading.purpose);
     return {
       guarantee: topic.guarantee,
+      diskGate: this.upkeep.disk ?? undefined,
       batchMax: topic.batchMax,
       publish: (events, signal, onDuplicates) => topic.publish(events, signal, onDuplicates),
       prepare: (events, signal) => topic.prepare(events, signal),
@@ -208,10 +226,11 @@ export class EventLog implements EventLogAccess {
    * Opens a topic. Without settings, the topic must exist. With settings, it is created or updated as needed. An update
    * reopens its partitions and resends unacknowledged events. Turning deduplication on or off takes effect only at the
    * next start.
+   * @param defaults  apply only if this call creates the topic
    * @throws RangeError for an invalid name, an unknown topic, or a partition count that differs from the topic's
    */
-  openTopic(name: string, settings?: NamedSettings): Promise<TopicLog> {
-    return this.#changes.run(name, () => this.#open(name, settings, this.#topics.get(name) ?? null));
+  openTopic(name: string, settings?: NamedSettings, defaults?: NamedSettings): Promise<TopicLog> {
+    return this.#changes.run(name, () => this.#open(name, settings, this.#topics.get(name) ?? null, defaults));
   }
 
   /** Opens a topic. Returns null if it does not exist, or is deleted while opening. */
@@ -404,7 +423,9 @@ export class EventLog implements EventLogAccess {
   report(): EventLogReport {
     const { transactions, marks } = this.#transactions.counts;
     const { moveRounds, movedPartitions, movePauseMs } = this.#placement.totals;
+    const disk = this.upkeep.disk?.status;
     return {
+      ...(disk && { disk }),
       damaged: this.damaged(),
       transactions,
       marks,
@@ -492,9 +513,9 @@ export class EventLog implements EventLogAccess {
   }
 
   /** A pipeline must start again after somebody has added partitions, although its options name the earlier number. */
-  async #openGrown(name: string, settings: NamedSettings): Promise<TopicLog> {
+  async #openGrown(name: string, settings: NamedSettings, defaults?: NamedSettings): Promise<TopicLog> {
     try {
-      return await this.openTopic(name, settings);
+      return await this.openTopic(name, settings, defaults);
     } catch (error) {
       if (!(error instanceof MorePartitionsError)) throw error;
       this.#options.seams.log.warn(error.message);
@@ -586,13 +607,18 @@ export class EventLog implements EventLogAccess {
     return { znodes: this.#znodes, removeFiles: (topic) => this.#placement.removeFiles(topic) };
   }
 
-  async #open(name: string, settings: NamedSettings | undefined, open: TopicLog | null): Promise<TopicLog> {
+  async #open(
+    name: string,
+    settings: NamedSettings | undefined,
+    open: TopicLog | null,
+    defaults: NamedSettings = {},
+  ): Promise<TopicLog> {
     this.#closing.signal.throwIfAborted();
     if (open !== null && settings === undefined) return open;
     checkName('topic', name);
     if (settings !== undefined && open === null && (await isMarkedDeleted(this.#znodes, name)))
       await completeDeletion(name, this.#house);
-    const kept = await keepSettings(this.#znodes, name, settings, this.#newTopicId());
+    const kept = await keepSettings(this.#znodes, name, settings, { id: this.#newTopicId(), defaults });
     if (open !== null) {
       const isOther = !isDeepStrictEqual(open.settings, kept.settings);
       open.change(kept.settings);
@@ -605,6 +631,7 @@ export class EventLog implements EventLogAccess {
       ...kept,
       partitions: await this.#partitionsOf(name, kept, () => topic.settings),
       budget: this.#budget,
+      diskRefusal: () => this.upkeep.refusalOf(topic, this.#budget.taken),
       transactions: this.#transactions,
       clock: this.#options.seams.clock,
       subscribe: (group) =>
@@ -637,6 +664,7 @@ export class EventLog implements EventLogAccess {
           path,
           settings,
           refusal: () => this.#refusalOf(name),
+          spaceRules: () => this.upkeep.rulesOf(name),
           firstOffset: this.#options.firstOffset,
           owned: parseOwner(path, data),
           version,

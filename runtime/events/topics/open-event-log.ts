@@ -5,6 +5,7 @@ import type { Log } from '../../kit/logger.ts';
 import { chance } from '../../kit/random.ts';
 import type { ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { systemClock } from '../shared/seams.ts';
+import { volumeOf } from './disk/disk-usage.ts';
 import { EventLog } from './event-log.ts';
 import type { MemoryParts } from './owners/memory-hosts.ts';
 import { type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
@@ -12,6 +13,8 @@ import { type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
 export interface OpenEventLogOptions {
   readonly ensemble: OwnerEnsemble;
   readonly inMemory: boolean;
+  /** Its disk is watched. */
+  readonly dataDir?: string;
   readonly znodes: ZnodesWithChildren;
   readonly log: Log;
   /** See `EventLogOptions`. */
@@ -23,6 +26,7 @@ export interface OpenEventLogOptions {
 export async function openEventLog({
   ensemble,
   inMemory,
+  dataDir,
   znodes,
   log,
   memory,
@@ -37,5 +41,6 @@ export async function openEventLog({
     log: { info: (text: string) => log('info', text), warn: (text: string) => log('warn', text) },
   };
   const run = `${wallMs().toString(36)}${Math.floor(chance() * 2 ** 24).toString(36)}`;
-  return new EventLog({ znodes, hosts, seams, run, firstOffset });
+  const volume = inMemory || dataDir === undefined ? undefined : volumeOf(dataDir);
+  return new EventLog({ znodes, hosts, seams, run, firstOffset, volume });
 }

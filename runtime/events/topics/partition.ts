@@ -6,7 +6,9 @@
  * owner for what was written from here.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { stampAppendTime, stampPlace } from '../../../core/events/batch-bytes/batch-header.ts';
+import { NO_SPACE_RULES, type SpaceRules } from '../../../core/events/disk/disk-level.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
@@ -51,6 +53,7 @@ export interface PartitionOptions {
   readonly settings: () => TopicSettings;
   /** See `OpenRequest`. */
   readonly refusal: () => string | null;
+  readonly spaceRules: () => SpaceRules;
   readonly firstOffset?: number | undefined;
   readonly owned: PartitionOwner;
   /** The version of its znode. */
@@ -91,6 +94,7 @@ interface OwnerHandle {
   readonly asking: Set<(error: Error) => void>;
   /** Resolves once the answer to the last batch was handled. */
   answered: Promise<void>;
+  spaceRules?: SpaceRules;
 }
 
 const READ_UNCOMMITTED = 0;
@@ -228,6 +232,19 @@ export class Partition {
     return erased;
   }
 
+  /** Deletes the events below an offset. Waits for an owner. @throws OwnerError */
+  async removeBefore(offset: number): Promise<void> {
+    await this.#atOwner(({ link, handle }) => link.removeBefore(handle, offset));
+  }
+
+  /** Tells the owner if they have changed. */
+  sendSpaceRules(): void {
+    const [opening, rules] = [this.#opening, this.#options.spaceRules()];
+    if (opening === null || isDeepStrictEqual(rules, opening.spaceRules ?? NO_SPACE_RULES)) return;
+    opening.spaceRules = rules;
+    opening.link.setSpaceRules(opening.handle, rules).catch(() => {}); // the next owner gets them too
+  }
+
   enqueue(item: ProduceItem): void {
     if (this.#closedFor !== null) return item.reject(this.#closedFor);
     this.#sendHeldMarkers();
@@ -306,6 +323,7 @@ export class Partition {
     this.#owned = { ...this.#owned, highWater: null };
     const opening: OwnerHandle = { link, handle, asking: new Set(), answered: Promise.resolve() };
     this.#opening = opening;
+    this.sendSpaceRules();
     this.#stoppedFor = null;
     this.jumps = new OffsetJumps(jumps);
     isOurs = true;

@@ -40,6 +40,8 @@ export interface TopicLogOptions {
   readonly settings: TopicSettings;
   readonly partitions: readonly Partition[];
   readonly budget: ByteBudget;
+  /** Why the disk has no room for the publishes that hold the budget; null if it has. */
+  readonly diskRefusal: () => string | null;
   readonly transactions: Transactions;
   readonly clock: Clock;
   readonly subscribe: (group: string) => Subscription;
@@ -162,6 +164,8 @@ export class TopicLog implements Propagator {
     try {
       await this.#options.budget.take(bytes, signal);
       taken = bytes;
+      const refusal = events.length === 0 ? null : this.#options.diskRefusal();
+      if (refusal !== null) throw new PublishRefusedError(new OwnerError('DISK_FULL', refusal), events);
       if (this.#looksForRepetitions) await this.#windowsReady(routed);
       const { shares, pending } = this.#admit(routed, 'publish');
       const [refused, awaited] = await Promise.all([this.#publishShares(shares), Promise.allSettled(pending)]);

@@ -17,6 +17,8 @@ interface MoveFlags extends AskFlags {
   readonly registry?: string;
 }
 
+const KEEPS_HANDLED = 'keepHandledMs does not apply on Kafka: remove it, and set retentionMs to delete old events';
+
 export async function moveEvents(topic: string | undefined, flags: MoveFlags): Promise<number> {
   const { clientPort, json, to, from, registry } = flags;
   const fault = usageFault(topic, flags);
@@ -77,7 +79,8 @@ function allLines(
     const moved = groups.flatMap(({ group, problem }) => (problem === null ? group : []));
     return [topic, String(events), String(copied), moved.join(', ') || '-'];
   });
-  const notes = topics.flatMap(({ topic, groups, deletedThere, isConfigured }) => [
+  const notes = topics.flatMap(({ topic, groups, deletedThere, isConfigured, keepHandledMs }) => [
+    ...(keepHandledMs === undefined ? [] : [`${topic}: ${KEEPS_HANDLED}`]),
     ...groups.flatMap(({ group, problem }) =>
       problem === null ? [] : `${topic}: group ${group} has not moved: ${problem}`,
     ),
@@ -120,6 +123,7 @@ function reportLines(report: FinishedMove): string[] {
     ...groups.map(({ group, problem }) => {
       return problem === null ? `group ${group} continues there` : `group ${group} is unchanged there: ${problem}`;
     }),
+    ...(report.keepHandledMs === undefined ? [] : [KEEPS_HANDLED]),
     ...stateTopics.map((name) => `also move ${name}, or its pipeline loses its state and waiting events`),
   ];
 }

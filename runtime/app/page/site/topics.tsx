@@ -143,11 +143,12 @@ function eventsText({ events, isExact }: NonNullable<TopicReport['count']>): str
 
 function retentionOf({ log }: TopicReport): string {
   if (log === null) return '–';
-  const { cleanup, retentionMs, retentionBytes } = log.settings;
+  const { cleanup, retentionMs, retentionBytes, keepHandledMs } = log.settings;
   const limits = [
     cleanup !== 'delete' && 'compacted',
     cleanup !== 'compact' && retentionMs !== null && durationText(retentionMs),
     cleanup !== 'compact' && retentionBytes !== null && `${bytesText(retentionBytes)} per partition`,
+    cleanup === 'delete' && keepHandledMs != null && `${durationText(keepHandledMs)} if handled`,
   ];
   return limits.filter(Boolean).join(', ') || 'unlimited';
 }

@@ -12,7 +12,7 @@ import type { Summary } from '../../../../core/ensemble/server/summary.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
 import { type ReplicaView, serverState } from '../replica-view.ts';
 import { readVersion } from '../server-version.ts';
-import type { BackupStatus, EventLogReport, PipelinesReport, RuntimeReport } from './runtime-report.ts';
+import type { BackupStatus, DiskStatus, EventLogReport, PipelinesReport, RuntimeReport } from './runtime-report.ts';
 import { METRICS, type Metric } from './zookeeper-metrics.ts';
 
 export const PROMETHEUS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
@@ -303,6 +303,16 @@ const BACKUP: Table<BackupStatus> = [
   ['counter', 'backup_sent_bytes_total', 'Bytes sent to the location of the backup', ({ sentBytes }) => sentBytes],
 ];
 
+const DISK: Table<DiskStatus> = [
+  ['gauge', 'disk_free_bytes', 'Free space on the disk of the data directory', ({ freeBytes }) => freeBytes],
+  ['gauge', 'disk_low', '1 while the disk is running out, or full', ({ state }) => Number(state !== 'ok')],
+  ['gauge', 'disk_full', '1 while new events are refused for lack of space', ({ state }) => Number(state === 'full')],
+];
+
+const DISK_PARTS: Table<DiskStatus['largest'][number]> = [
+  ['gauge', 'disk_topic_bytes', 'Size of the largest topics, while the disk is low', ({ bytes }) => bytes],
+];
+
 const GROUPS: Table<EventLogReport['groups'][number]> = [
   ['gauge', 'group_members', 'Members of the consumer group', ({ members }) => members],
   ['counter', 'group_rebalances_total', 'Rebalances', ({ rebalances }) => rebalances],
@@ -353,6 +363,10 @@ export function* eventLogFamilies(report: EventLogReport, brokerLags: Lags = [])
   yield* familiesOf(DAMAGED, report.damaged, ({ topic, partition }) => ({ topic, partition: String(partition) }));
   yield* familiesOf(GROUPS, report.groups, ({ group, topic }) => ({ group, topic }));
   yield* lagFamilies([...report.groups, ...brokerLags]);
+  if (report.disk === undefined) return;
+  yield* familiesOf(DISK, [report.disk], () => ({}));
+  const topics = report.disk.largest.filter(({ topic }) => topic !== undefined);
+  yield* familiesOf(DISK_PARTS, topics, ({ topic = '' }) => ({ topic }));
 }
 
 export function backupFamilies(status: BackupStatus): Generator<Family, void, undefined> {

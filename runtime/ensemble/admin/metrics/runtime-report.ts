@@ -68,6 +68,23 @@ export interface RuntimeReport {
   readonly backup?: BackupStatus;
 }
 
+/** The disk of the data directory. */
+export interface DiskStatus {
+  /** `low` is a warning. `full` means that only the reserve is left, and new events are refused. */
+  readonly state: 'ok' | 'low' | 'full';
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  /** Null while it is `ok`. */
+  readonly problem: string | null;
+  /** What takes the most space, and what would free it. Empty while it is `ok`. */
+  readonly largest: readonly {
+    readonly name: string;
+    readonly topic?: string;
+    readonly bytes: number;
+    readonly fix: string;
+  }[];
+}
+
 /** The state of the continuous backup. */
 export interface BackupStatus {
   readonly to: string;
@@ -102,6 +119,8 @@ export interface DamagedPartition {
 
 /** Counts since the start of the process. */
 export interface EventLogReport {
+  /** Absent in memory. */
+  readonly disk?: DiskStatus;
   readonly damaged: readonly DamagedPartition[];
   readonly transactions: number;
   readonly marks: number;

@@ -59,6 +59,8 @@ export interface CheckedTopic {
   readonly use: string;
   readonly propagator: CheckedStep<Propagator>;
   readonly purpose: NonNullable<StepContext['purpose']>;
+  /** For a new topic in the event log, from the definitions of its handlers. */
+  readonly defaults?: { readonly keepHandledMs: number } | undefined;
 }
 
 interface HandlerFactory {
@@ -73,6 +75,7 @@ interface HandlerFactory {
   readonly concurrency: number;
   readonly hasState: boolean;
   readonly hasTasks: boolean;
+  readonly keepHandledMs?: number | undefined;
   readonly view: KeyDeclarations['view'];
   open(context: StepContext): Promise<HandlerRunner>;
 }
@@ -148,7 +151,11 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
   const topics = neededTopics(config).flatMap(({ name, pipeline, propagator: step, purpose }) => {
     const propagator = propagators.get(step) ?? null;
-    return propagator === null ? [] : { name, pipeline: pipeline?.name ?? null, use: step.use, propagator, purpose };
+    const wanted = checked.flatMap((one) => (one.config.topic === name && one.handler?.keepHandledMs) || []);
+    const defaults = wanted.length === 0 ? undefined : { keepHandledMs: Math.max(...wanted) };
+    return propagator === null
+      ? []
+      : { name, pipeline: pipeline?.name ?? null, use: step.use, propagator, purpose, defaults };
   });
   return { pipelines: checked, topics };
 }
@@ -284,7 +291,7 @@ async function checkHandler(
     const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
     return new SlotRunner({ ...config, ...facts, ...inline, host, log, contextsOf, startTimer });
   };
-  return { name, plugin, config, warnings, ...facts, view: recipe.view, open };
+  return { name, plugin, config, warnings, ...facts, view: recipe.view, keepHandledMs: recipe.keepHandledMs, open };
 }
 
 /** Null unless `perKey.concurrent` promises more than it can do. */

@@ -161,6 +161,8 @@ export const TOPIC_SETTINGS = {
   retentionMs: derived(optional(number({ min: 1, whole: true }))),
   /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit. Default: the propagator's. */
   retentionBytes: derived(optional(number({ min: 1, whole: true }))),
+  /** Delete events of this age in milliseconds once every consumer group has handled them. Only for `log`. `null`: keep them. Default: the propagator's. */
+  keepHandledMs: derived(optional(number({ min: 1, whole: true }))),
   /** `delete` old events, `compact` to the last event of each key, or `both`. Default: the propagator's. */
   cleanup: derived(oneOf(['delete', 'compact', 'both'])),
   /** Carries this topic's events. Default: the top-level `propagator`. */

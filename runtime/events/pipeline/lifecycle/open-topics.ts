@@ -4,7 +4,7 @@
  */
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import type { StepContext } from '../../../../core/hooks/steps.ts';
+import type { EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';
 import { type CheckedConfig, type CheckedPipeline, type CheckedTopic, makeStep } from '../config/check-pipelines.ts';
 import { Topic } from '../topics/topic.ts';
 import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
@@ -65,8 +65,20 @@ async function openTopic(needed: CheckedTopic, services: PipelineServices): Prom
 }
 
 /** The context of a topic's propagator. */
-export function contextOfTopic({ pipeline, name, purpose }: CheckedTopic, services: PipelineServices): StepContext {
-  return { ...contextOf(pipeline ?? '', name, logsFor(pipeline ?? `topic ${name}`, services)), purpose };
+export function contextOfTopic(
+  { pipeline, name, purpose, defaults }: CheckedTopic,
+  services: PipelineServices,
+): StepContext {
+  const log = services.eventLog;
+  // Here, so that it also holds for other plugins than `log` that use the event log.
+  const eventLog: EventLogAccess | null = log && {
+    topic: (topic, settings, reading) => log.topic(topic, settings, { ...reading, purpose, defaults }),
+    reader: (topic) => log.reader(topic),
+  };
+  return {
+    ...contextOf(pipeline ?? '', name, logsFor(pipeline ?? `topic ${name}`, { ...services, eventLog })),
+    purpose,
+  };
 }
 
 /** Whether the pipeline has operators with state, and a propagator that can store it in transactions. */

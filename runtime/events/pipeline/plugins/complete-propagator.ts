@@ -16,6 +16,7 @@ export function completePropagator(given: Propagator) {
   return {
     guarantee: given.guarantee,
     external: given.external,
+    diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,
     canScan: given.scan !== undefined,
     hasCursor: given.cursor !== undefined,

@@ -15,6 +15,7 @@ import { fenceOf, type GeneratorLease } from '../config/sharing.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import { publishWithRetries, type RemoveUnacceptable, type Topic } from '../topics/topic.ts';
 
+const DISK_WAIT_MS = 500;
 const CHECKPOINT_BYTES_MAX = 64 * 1024;
 
 /** @param place  distinguishes the instances of a per-machine or per-process generator: see `sharing.ts` */
@@ -78,6 +79,9 @@ export class Checkpoint {
       this.#follow(text);
       return;
     }
+    // A topic cannot tell this transaction from one that finishes work.
+    while (events.length > 0 && topic.propagator.diskGate?.problemAt('full'))
+      await seams.clock.wait(DISK_WAIT_MS, signal);
     const last = Math.max(0, events.length - topic.batchMax);
     await publishWithRetries(events.slice(0, last), place, signal);
     await this.#commitAcceptable(events.slice(last), text, removeUnacceptable);

@@ -383,7 +383,7 @@ export class StateMirror {
       if (purpose !== 'load' && !this.isReady) return;
       this.#take(chunk, read);
       this.#move(progressOf(read, found, { last: anchorOf(events.at(-1)), next }));
-      if (this.#store.unsavedBytes > saveAtBytes) await this.#write();
+      if (this.#hasUnsaved(saveAtBytes)) await this.#write();
       this.#reportProgress(next / Math.max(1, end));
     }
     const { anchor, unreadId } = this.#position;
@@ -419,11 +419,16 @@ export class StateMirror {
 
   // Saving
 
+  /** A small disk lowers the limit. */
+  #hasUnsaved(bytes: number): boolean {
+    return this.#store.unsavedBytes > Math.min(bytes, this.#store.unsavedBytesMax ?? Infinity);
+  }
+
   #saveSoon(): void {
     if (!this.isOnDisk || this.#saving !== null || this.#closing.signal.aborted) return;
     const { startTimer = systemTimer } = this.#options.seams;
     const save = (): void => void this.#save().catch(() => {}); // closed
-    if (this.#store.unsavedBytes > SAVE.atBytes && this.isReady) save();
+    if (this.#hasUnsaved(SAVE.atBytes) && this.isReady) save();
     else this.#stopTimer ??= startTimer(SAVE.everyMs, save);
   }
 

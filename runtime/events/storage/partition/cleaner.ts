@@ -1,9 +1,13 @@
 /**
  * Cleans a partition (`PartitionLog.clean`): removes old segments, or runs a compaction pass, a bounded slice with each call. Retention
  * waits while a pass runs, because the pass needs its segments. An erase is a pass too, but runs without pauses.
+ *
+ * A small tombstone can delete a large value, so the share of new bytes says little about a pipeline's state. That is also compacted
+ * by time (`reclaimTo`, E381).
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { reclaimEveryMs } from '../../../../core/events/disk/disk-level.ts';
 import {
   cleanToOf,
   compactionReach,
@@ -29,12 +33,19 @@ export interface CleanReport {
 
 /** Segments that one call removes: the system may take a millisecond for each. */
 const REMOVED_MAX = 8;
+/** A store of keys recognizes its topic by one of the last records, which may be a tombstone (store-trust.ts). */
+const ANCHOR_OFFSETS = 16;
 
 export class Cleaner {
   readonly #options: CleaningOptions;
   #pass: RewritePass | null = null;
   readonly #erases = new SerialQueue();
   #isClosed = false;
+  /** Passes run until everything below `to` is compacted, or one gets no further than `cleanTo`. */
+  #reclaim: { readonly to: number; cleanTo: number } | null = null;
+  /** When the last pass began, and below which offset passes have removed tombstones. */
+  #passAtMs = 0;
+  #sweptTo = 0;
 
   constructor(options: CleaningOptions) {
     this.#options = options;
@@ -48,6 +59,23 @@ export class Cleaner {
     return (
       this.#pass === null && sealed === this.#options.segments.length && this.#countExpired(sealed, nowMs) === sealed
     );
+  }
+
+  /** The offset up to which the log has to be sealed, because a compaction by time is due; 0 if none is. */
+  reclaimTo(nowMs: number): number {
+    const { segments, settings, cleanup, spaceRules } = this.#options;
+    const { isState, level } = spaceRules();
+    if (!isState || settings.cleanup === 'delete' || this.#pass !== null) return 0;
+    if (this.#reclaim !== null) return this.#reclaim.to;
+    const facts = segments.map((segment) => segment.facts);
+    const bytes = facts.reduce((sum, one) => sum + one.bytes, 0);
+    const lastMs = this.#passAtMs || (cleanup.seen.offset > 0 ? cleanup.seen.sinceMs : (facts[0]?.atMs ?? nowMs));
+    if (Math.abs(nowMs - lastMs) <= reclaimEveryMs(level, bytes)) return 0;
+    const to = facts.at(-1)?.endOffset ?? 0;
+    const hasOldTombstones = this.#sweptTo < to && nowMs - cleanup.seen.sinceMs > settings.tombstoneMs;
+    if (cleanToOf(facts) >= to && !hasOldTombstones) return 0;
+    this.#reclaim = { to, cleanTo: -1 };
+    return to;
   }
 
   /** @throws a system error, EpochFencedError; nothing was lost */
@@ -140,12 +168,27 @@ export class Cleaner {
     const facts = segments.map((segment) => segment.facts);
     const endOffset = facts.at(-1)?.endOffset ?? 0;
     if (cleanup.seen.offset === 0) cleanup.seen = { offset: endOffset, sinceMs: nowMs };
-    if (!isWorthCompacting(facts, { cleanTo, dirtyRatioMin: isOverdue ? 0 : settings.dirtyRatioMin })) return null;
+    const isReclaiming = this.#isReclaiming(sealed.at(-1)?.endOffset ?? 0, cleanTo);
+    const dirtyRatioMin = isOverdue ? 0 : settings.dirtyRatioMin;
+    if (!isReclaiming && !isWorthCompacting(facts, { cleanTo, dirtyRatioMin })) return null;
     place.files.checkFence();
     const wereSeen = nowMs - cleanup.seen.sinceMs > settings.tombstoneMs;
-    const tombstonesTo = wereSeen ? Math.min(cleanup.seen.offset, cleanTo) : 0;
+    this.#passAtMs = nowMs;
+    if (wereSeen) this.#sweptTo = Math.min(cleanup.seen.offset, cleanTo);
+    const anchorFrom = this.#options.spaceRules().isState ? endOffset - ANCHOR_OFFSETS : endOffset;
+    const tombstonesTo = wereSeen ? Math.min(this.#sweptTo, anchorFrom) : 0;
     if (wereSeen) cleanup.seen = { offset: endOffset, sinceMs: nowMs };
     return new CompactionPass({ ...this.#options, sources: segments, cleanTo, tombstonesTo });
+  }
+
+  /** Whether the compaction by time needs a pass now. One may not hold all keys, and none gets past a damaged segment. */
+  #isReclaiming(sealedTo: number, cleanTo: number): boolean {
+    const reclaim = this.#reclaim;
+    if (reclaim === null || sealedTo < reclaim.to) return false;
+    const needsPass = reclaim.cleanTo < 0 || (cleanTo > reclaim.cleanTo && cleanTo < reclaim.to);
+    reclaim.cleanTo = cleanTo;
+    if (!needsPass) this.#reclaim = null;
+    return needsPass;
   }
 }
 

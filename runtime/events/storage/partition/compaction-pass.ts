@@ -50,8 +50,9 @@ export class CompactionPass extends RewritePass {
 
   protected *run(): Slices {
     yield* this.#map();
-    const { settings, sources } = this.#options;
-    const limits = { bytesMax: settings.segmentBytesMax, offsetsMax: SEGMENT_OFFSETS_MAX };
+    const { settings, sources, spaceRules } = this.#options;
+    const bytesMax = Math.min(settings.segmentBytesMax, spaceRules().segmentBytesMax ?? Infinity);
+    const limits = { bytesMax, offsetsMax: SEGMENT_OFFSETS_MAX };
     const concerned = sources.filter(({ baseOffset }) => baseOffset < this.#mapTo);
     const groups = groupSegments(concerned, limits);
     for (let group = groups.shift(); group !== undefined; group = groups.shift()) {

@@ -17,6 +17,7 @@ import {
   stampAppendTime,
   stampPlace,
 } from '../../../../core/events/batch-bytes/batch-header.ts';
+import { isAtLeast, NO_SPACE_RULES } from '../../../../core/events/disk/disk-level.ts';
 import { type BatchRules, checkClientBatch } from '../../../../core/events/log/partition/batch-checks.ts';
 import type { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
 import type {
@@ -118,6 +119,7 @@ const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1;
 export class PartitionLog {
   /** Offsets that were found to be unreadable, when the log was opened or read, and are not accepted. `warn` gets each range once. */
   readonly losses: Losses;
+  spaceRules = NO_SPACE_RULES;
   readonly #options: PartitionLogOptions;
   readonly #place: SegmentOptions;
   readonly #epochs: LeaderEpochs;
@@ -192,7 +194,8 @@ export class PartitionLog {
     this.#reader = new SegmentReader(this.#segments, decompress);
     const { settings, warn } = options;
     const { segments, cleanup, producers } = found;
-    this.#cleaner = new Cleaner({ place, settings, warn, segments, growing, cleanup, producers });
+    const spaceRules = () => this.spaceRules;
+    this.#cleaner = new Cleaner({ place, settings, warn, segments, growing, cleanup, producers, spaceRules });
     this.#usedAtMs = options.nowMs();
     producers.transactions.settle(found.endOffset);
   }
@@ -276,6 +279,8 @@ export class PartitionLog {
       return { type: 'repeated', first: lastOffset - offsetDelta, next: lastOffset + 1, appendTimeMs };
     }
     this.#refuseIf(known);
+    if (from === 'client' && isAtLeast(this.spaceRules.level, 'full'))
+      throw new DiskFullError(this.directory, Object.assign(new Error('only the reserve is free'), { code: 'ENOSPC' }));
     this.#jump(now);
     const first = this.#endOffset;
     const placed = this.#write(this.#formed(batch, header, now), now);
@@ -460,7 +465,7 @@ export class PartitionLog {
     }
     if (nowMs - this.#usedAtMs > RESTS_AFTER_MS && this.#isSynced) this.#rest();
     return this.#orWriteError(() => {
-      this.#sealOld(nowMs);
+      this.#sealOld(nowMs, this.#cleaner.reclaimTo(nowMs));
       const { stableOffset } = this;
       const open = this.#segments.findIndex((one) => one === this.#growing || one.endOffset > stableOffset);
       const sealed = open < 0 ? this.#segments.length : open;
@@ -540,7 +545,10 @@ export class PartitionLog {
     const growing = this.#growing;
     if (growing === null) return this.#begin(batch.nowMs);
     if (!this.#isWriting) this.#claim(growing);
-    const { segmentBytesMax } = this.#options.settings;
+    const segmentBytesMax = Math.min(
+      this.#options.settings.segmentBytesMax,
+      this.spaceRules.segmentBytesMax ?? Infinity,
+    );
     const bytes = growing.bytes + batch.size;
     const isFull = bytes > SEGMENT_BYTES_MAX || batch.next - growing.baseOffset > SEGMENT_OFFSETS_MAX;
     const isDue = (bytes > segmentBytesMax || this.#isAged(growing, batch.nowMs)) && !this.#sync.isFlushing;
@@ -564,10 +572,10 @@ export class PartitionLog {
   }
 
   /** Seals the growing segment once it is old, so that its events can be removed too. */
-  #sealOld(nowMs: number): void {
+  #sealOld(nowMs: number, reclaimTo: number): void {
     const segment = this.#growing;
     if (segment === null || segment.bytes === 0 || this.#sync.isFlushing) return;
-    const isOld = this.#isAged(segment, nowMs) || this.#isExpired(segment, nowMs);
+    const isOld = this.#isAged(segment, nowMs) || this.#isExpired(segment, nowMs) || segment.baseOffset < reclaimTo;
     if (!isOld && segment.endOffset > this.#cleanup.startOffset) return;
     try {
       if (!this.#isWriting) this.#claim(segment);

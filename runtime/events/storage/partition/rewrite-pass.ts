@@ -9,6 +9,7 @@
  */
 
 import { type BatchHeader, CorruptBatchError } from '../../../../core/events/batch-bytes/batch-header.ts';
+import type { SpaceRules } from '../../../../core/events/disk/disk-level.ts';
 import { emptyBatch } from '../../../../core/events/log/partition/empty-batch.ts';
 import { offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
 import type { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
@@ -27,6 +28,7 @@ import type { SegmentSettings } from './segment-settings.ts';
 export interface CleaningOptions {
   readonly place: SegmentOptions;
   readonly settings: SegmentSettings;
+  readonly spaceRules: () => SpaceRules;
   readonly warn: (text: string) => void;
   /** All segments, ascending. The cleaner removes and replaces segments in this list. */
   readonly segments: Segment[];

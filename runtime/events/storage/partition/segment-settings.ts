@@ -80,10 +80,13 @@ export function segmentSettingsOf(settings: TopicSettings): SegmentSettings {
   // A record waits for one half of the lag in the growing segment at most, and for the other half in a sealed one.
   const halfLagMs = settings.cleanup === 'delete' ? Number.POSITIVE_INFINITY : limit('max.compaction.lag.ms') / 2;
   const mustFlush = Math.min(limit('flush.messages'), limit('flush.ms')) <= Number.MAX_SAFE_INTEGER;
+  // Files are deleted whole, so this bounds what stays on the disk beyond `keepHandledMs`.
+  const handledMs =
+    settings.cleanup === 'delete' ? Math.max(HOUR_MS, (settings.keepHandledMs ?? Infinity) / 8) : Infinity;
   return {
     ...SEGMENT_DEFAULTS,
     segmentBytesMax: settings.segmentBytes,
-    segmentAgeMsMax: Math.min(settings.segmentMs ?? Number.POSITIVE_INFINITY, halfLagMs),
+    segmentAgeMsMax: Math.min(settings.segmentMs ?? Number.POSITIVE_INFINITY, halfLagMs, handledMs),
     retentionMs: settings.retentionMs,
     retentionBytes: settings.retentionBytes,
     cleanup: settings.cleanup,

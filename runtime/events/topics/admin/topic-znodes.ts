@@ -32,7 +32,7 @@ export interface KeptTopic {
 
 /**
  * @param wanted  undefined: as they are, and the topic must exist
- * @param newId  for a topic that has none
+ * @param fresh  the id for a topic that has none, and the defaults of a new one
  * @returns the effective settings
  * @throws RangeError for an unknown topic, invalid settings, or another number of partitions than it has
  */
@@ -40,7 +40,7 @@ export async function keepSettings(
   znodes: EventZnodes,
   name: string,
   wanted: NamedSettings | undefined,
-  newId: string,
+  fresh: { readonly id: string; readonly defaults: NamedSettings },
 ): Promise<KeptTopic> {
   const path = topicPath(name);
   const found = await znodes.read(path);
@@ -48,12 +48,13 @@ export async function keepSettings(
     if (wanted === undefined) {
       throw new RangeError(`there is no topic ${name}: create it first, or publish to it through a pipeline`);
     }
-    const created = { name, settings: checkSettings(name, withNamed(TOPIC_DEFAULTS, wanted)), id: newId };
-    return (await createTopic(znodes, found, created)) ? created : await keepSettings(znodes, name, wanted, newId);
+    const defaults = withNamed(TOPIC_DEFAULTS, fresh.defaults);
+    const created = { name, settings: checkSettings(name, withNamed(defaults, wanted)), id: fresh.id };
+    return (await createTopic(znodes, found, created)) ? created : await keepSettings(znodes, name, wanted, fresh);
   }
   if (isBeingDeleted(path, found.data)) throw new RangeError(`topic ${name} is being deleted: wait until that is done`);
   const { settings: before, id } = parseTopic(path, found.data);
-  const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? newId };
+  const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? fresh.id };
   const mismatch = `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}`;
   if (kept.settings.partitions > before.partitions)
     throw new RangeError(
@@ -64,7 +65,7 @@ export async function keepSettings(
   const data = encodeTopic(kept);
   if (id !== null && (wanted === undefined || Buffer.from(found.data).equals(data))) return kept;
   const isSet = (await znodes.commit([{ type: 'set', path, data, version: found.version }])) === 'committed';
-  return isSet ? kept : await keepSettings(znodes, name, wanted, newId);
+  return isSet ? kept : await keepSettings(znodes, name, wanted, fresh);
 }
 
 /**

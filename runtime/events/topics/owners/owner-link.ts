@@ -7,6 +7,7 @@
  */
 
 import { setImmediate } from 'node:timers';
+import type { SpaceRules } from '../../../../core/events/disk/disk-level.ts';
 import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
@@ -165,6 +166,23 @@ export class OwnerLink {
       }
     };
     return this.#tell(LinkFrame.accept, write, nothing);
+  }
+
+  /** See `PartitionLog.removeBefore`. */
+  removeBefore(handle: number, offset: number): Promise<void> {
+    const write = (writer: JuteWriter): void => {
+      writer.writeInt(handle);
+      writer.writeLong(offset);
+    };
+    return this.#tell(LinkFrame.trim, write, nothing);
+  }
+
+  setSpaceRules(handle: number, rules: SpaceRules): Promise<void> {
+    const write = (writer: JuteWriter): void => {
+      writer.writeInt(handle);
+      writer.writeString(JSON.stringify(rules));
+    };
+    return this.#tell(LinkFrame.space, write, nothing);
   }
 
   /** See `Broker.erase`. */

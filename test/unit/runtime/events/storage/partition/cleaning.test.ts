@@ -226,4 +226,38 @@ clean('a stop at any slice of a compaction that joins segments leaves nothing fo
   }
 });
 
+for (const isState of [true, false]) {
+  clean(
+    `a quiet topic ${isState ? 'of state loses deleted values in a day, and then their tombstones' : 'of a user is not compacted by time'}`,
+    async () => {
+      let nowMs = TIME_MS;
+      const settings = { cleanup: 'compact', segmentAgeMsMax: Infinity, compactionKeysMax: 30 } as const;
+      const log = await openLog({ nowMs: () => nowMs, settings });
+      log.spaceRules = { ...log.spaceRules, isState };
+      const nextDay = async (): Promise<number> => {
+        nowMs += 25 * 3_600_000;
+        for (let round = 0; round < 6; round++) await cleanAll(log);
+        return contentOf(log).length;
+      };
+      const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
+      await store(log, batch(['stays', ...keys].map((key) => word(key, 'x'.repeat(1000)))));
+      assert.is(await nextDay(), 101);
+      await store(log, batch(keys.map((key) => word(key, null))));
+      // The last tombstones stay: a store of keys looks for one of them.
+      assert.equal([await nextDay(), await nextDay(), await nextDay()], isState ? [101, 17, 17] : [201, 201, 201]);
+      assert.match(contentOf(log)[0] ?? '', 'stays=');
+      await log.close();
+    },
+  );
+}
+
+clean('on a full disk, segments stay small, and only the batches of clients are refused', async () => {
+  const log = await openLog({});
+  log.spaceRules = { level: 'full', segmentBytesMax: 1000, isState: false };
+  assert.throws(() => log.append(batch(['new']), 'client'), /the disk is full/);
+  for (let count = 0; count < 3; count++) log.append(batch(['x'.repeat(600)]), 'runtime');
+  assert.is(log.segmentCount, 3);
+  await log.close();
+});
+
 clean.run();

@@ -1,0 +1,92 @@
+/**
+ * How full the disk is, and what stops at each level (E380).
+ *
+ *     low        a warning
+ *     full       less than the reserve is free: new events are refused
+ *     tight      less than two thirds of it: no task starts
+ *     critical   less than a third: handlers leave their backlog
+ *
+ * The last two exist because small accepted events can have large results. Reads, erases, retention and compaction never stop.
+ * The reserve follows our own data and not the disk's size, so a large disk that is mostly full of other files stops nothing.
+ */
+
+const LEVELS = ['ok', 'low', 'full', 'tight', 'critical'] as const;
+export type DiskLevel = (typeof LEVELS)[number];
+
+const MIB = 1024 * 1024;
+const RESERVE_BYTES = { min: 16 * MIB, max: 512 * MIB };
+/** Above this, other programs' files cause no warning. */
+const PLENTY_BYTES = 1024 * MIB;
+/** A level ends only with this much more room, so that it does not flap. */
+const RELIEF = 1.125;
+
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
+export interface DiskFacts extends DiskSpace {
+  /** The size of the data directory. */
+  readonly ownBytes: number;
+  /** Erasing and compacting write a copy of one segment at a time. */
+  readonly largestSegmentBytes: number;
+}
+
+/** What pipelines ask before they start work. */
+export interface DiskGate {
+  /** Null unless the disk has reached the level. */
+  problemAt(level: DiskLevel): string | null;
+}
+
+export function isAtLeast(level: DiskLevel, other: DiskLevel): boolean {
+  return LEVELS.indexOf(level) >= LEVELS.indexOf(other);
+}
+
+export function reserveOf({ totalBytes, ownBytes, largestSegmentBytes }: DiskFacts): number {
+  const least = Math.min(RESERVE_BYTES.min, totalBytes / 4);
+  return Math.floor(Math.min(RESERVE_BYTES.max, least + Math.max(ownBytes / 4, largestSegmentBytes)));
+}
+
+export function levelOf(facts: DiskFacts, before: DiskLevel = 'ok'): DiskLevel {
+  const { freeBytes, totalBytes, ownBytes } = facts;
+  const reserve = reserveOf(facts);
+  const beginsBelow: Record<DiskLevel, number> = {
+    ok: Infinity,
+    low: Math.max(1.5 * reserve, ownBytes / 4, Math.min(PLENTY_BYTES, totalBytes / 10)),
+    full: reserve,
+    tight: (2 * reserve) / 3,
+    critical: reserve / 3,
+  };
+  return LEVELS.findLast((level) => freeBytes < beginsBelow[level] * (isAtLeast(before, level) ? RELIEF : 1)) ?? 'ok';
+}
+
+/** False if the level is `ok` even if all used bytes are ours. Then nobody has to measure the data directory. */
+export function mayBeLow(space: DiskSpace): boolean {
+  const ownBytes = space.totalBytes - space.freeBytes;
+  return levelOf({ ...space, ownBytes, largestSegmentBytes: ownBytes }, 'low') !== 'ok';
+}
+
+/** What the owner of a partition needs to know to save space. */
+export interface SpaceRules {
+  readonly level: DiskLevel;
+  /** Null: as the topic's settings say. */
+  readonly segmentBytesMax: number | null;
+  /** A pipeline's state is compacted by time too. */
+  readonly isState: boolean;
+}
+
+export const NO_SPACE_RULES: SpaceRules = Object.freeze({ level: 'ok', segmentBytesMax: null, isState: false });
+
+/** On a small disk, segments stay small enough for a copy to fit into the reserve. A power of two, so that it seldom changes. */
+export function segmentBytesFor(freeBytes: number): number | null {
+  return freeBytes >= 2048 * MIB ? null : 2 ** Math.floor(Math.log2(Math.max(MIB, freeBytes / 32)));
+}
+
+const DAY_MS = 86_400_000;
+
+/** The time between two compactions of a state topic that little is written to. Each reads all of it, so a large one waits longer. */
+export function reclaimEveryMs(level: DiskLevel, topicBytes: number): number {
+  if (isAtLeast(level, 'full')) return 2000 + (1000 * topicBytes) / (16 * MIB);
+  const days = Math.min(7, Math.max(1, topicBytes / (256 * MIB)));
+  return (days * DAY_MS) / (level === 'low' ? 24 : 1);
+}

@@ -1,0 +1,123 @@
+/** The event log's care for its disk: keeps the watch going, gives the owners their rules, and applies `keepHandledMs`. */
+
+import { isAtLeast, NO_SPACE_RULES, type SpaceRules } from '../../../../core/events/disk/disk-level.ts';
+import { FIXES, fixOfTopic } from '../../../../core/events/disk/disk-text.ts';
+import type { StepContext } from '../../../../core/hooks/steps.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import type { EventZnodes } from '../../shared/event-znodes.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { TopicLog } from '../topic-log.ts';
+import type { Volume } from './disk-usage.ts';
+import { DiskWatch } from './disk-watch.ts';
+import { keepHandledMsOf, removeHandled } from './handled-retention.ts';
+
+const TICK_MS = 1000;
+/** Each removal costs a partition a sync. */
+const REMOVE_EVERY_MS = 60_000;
+
+interface UpkeepOptions {
+  /** Absent in memory. */
+  readonly volume?: Volume | undefined;
+  readonly topics: ReadonlyMap<string, TopicLog>;
+  /** Those with offsets or members. */
+  readonly groupsOf: (topic: string) => Promise<readonly string[]>;
+  readonly isMoving: (topic: string) => boolean;
+  readonly znodes: EventZnodes;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+interface Removals {
+  atMs: number;
+  isRunning: boolean;
+  hasFailed: boolean;
+  /** See `removeHandled`. */
+  holder?: string | null | undefined;
+}
+
+/** The groups of the configured pipelines that read a topic, with offsets or without. Null while the pipelines start. */
+export type ReadersOf = (topic: string) => readonly string[] | null;
+
+export class Upkeep {
+  readonly disk: DiskWatch | null;
+  readonly #options: UpkeepOptions;
+  readonly #purposes = new WeakMap<TopicLog, StepContext['purpose']>();
+  readonly #removals = new WeakMap<TopicLog, Removals>();
+
+  constructor(options: UpkeepOptions) {
+    const { volume, seams, topics } = options;
+    const onChange = (): void => topics.forEach(sendRules);
+    this.#options = options;
+    this.disk = volume ? new DiskWatch({ volume, seams, onChange, fixOf: (topic) => this.#fixOf(topic) }) : null;
+  }
+
+  /** Its timer does not keep the process alive. */
+  start(readersOf: ReadersOf): void {
+    const timer = setInterval(() => void this.tick(readersOf), TICK_MS).unref();
+    this.#options.signal.addEventListener('abort', () => clearInterval(timer), { once: true });
+    this.disk?.look();
+  }
+
+  /** Never rejects. */
+  async tick(readersOf: ReadersOf): Promise<void> {
+    this.disk?.look();
+    const topics = [...this.#options.topics.values()].filter((topic) => keepHandledMsOf(topic) !== null);
+    await Promise.all(topics.map((topic) => this.#removeIfDue(topic, readersOf)));
+  }
+
+  /** A pipeline has opened the topic. */
+  onUse(topic: TopicLog, purpose: StepContext['purpose']): void {
+    this.#purposes.set(topic, purpose);
+    sendRules(topic);
+  }
+
+  rulesOf(name: string): SpaceRules {
+    const topic = this.#options.topics.get(name);
+    const isState = topic !== undefined && this.#purposes.get(topic) === 'state';
+    return { ...NO_SPACE_RULES, ...this.disk?.rules, isState };
+  }
+
+  /** Why the topic takes no publish now. State, dead letters and replies finish work, so they may use the reserve. */
+  refusalOf(topic: TopicLog, comingBytes: number): string | null {
+    const isForNewEvents = (this.#purposes.get(topic) ?? 'events') === 'events';
+    return isForNewEvents ? (this.disk?.problemAt('full', comingBytes) ?? null) : null;
+  }
+
+  async #removeIfDue(topic: TopicLog, readersOf: ReadersOf): Promise<void> {
+    const { groupsOf, isMoving, znodes, seams, signal } = this.#options;
+    const { name } = topic;
+    const [keepMs, nowMs] = [keepHandledMsOf(topic) ?? Infinity, seams.clock.now()];
+    const removals = this.#removals.get(topic) ?? { atMs: -Infinity, isRunning: false, hasFailed: false };
+    this.#removals.set(topic, removals);
+    const everyMs = isAtLeast(this.disk?.rules.level ?? 'ok', 'full') ? 0 : Math.min(REMOVE_EVERY_MS, keepMs / 8);
+    // The clock may have been set back.
+    if (removals.isRunning || Math.abs(nowMs - removals.atMs) < everyMs) return;
+    if (isMoving(name) || readersOf(name) === null) return;
+    removals.atMs = nowMs;
+    removals.isRunning = true;
+    try {
+      const groups = async () => [...new Set([...(await groupsOf(name)), ...(readersOf(name) ?? [])])];
+      removals.holder = await removeHandled(topic, { beforeMs: Math.floor(nowMs - keepMs), groups, znodes });
+      removals.hasFailed = false;
+    } catch (error) {
+      if (!removals.hasFailed && !signal.aborted)
+        seams.log.warn(`topic ${name} cannot remove its handled events yet: ${messageOf(error)}`);
+      removals.hasFailed = true;
+    } finally {
+      removals.isRunning = false;
+    }
+  }
+
+  #fixOf(name: string): string {
+    const topic = this.#options.topics.get(name);
+    if (topic === undefined) return FIXES.unused;
+    const purpose = this.#purposes.get(topic);
+    if (purpose === undefined || purpose === 'events')
+      return fixOfTopic(topic.settings, this.#removals.get(topic)?.holder);
+    return FIXES[purpose];
+  }
+}
+
+function sendRules({ partitions }: TopicLog): void {
+  for (const partition of partitions) partition.sendSpaceRules();
+}

@@ -1,0 +1,158 @@
+/** An app on a disk whose free space the test sets: warnings, refusals, held work, and `keepHandledMs`. */
+
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { defineHandler } from 'threadkeeper/plugin';
+import { formatStatus } from '../../runtime/app/cli/status.ts';
+import type { Configuration } from '../../runtime/app/config/configuration.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { findingsOfProcess } from '../../runtime/app/page/health.ts';
+import { removeHandled } from '../../runtime/events/topics/disk/handled-retention.ts';
+import { numbered } from '../support/event-runtime.ts';
+import { eventually } from '../support/eventually.ts';
+import { bytesIn } from '../support/folder-bytes.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('scenario/small disk');
+const { statfsSync } = fs;
+/** Free MiB. With little data, the reserve is just over 16. */
+const FREE = { ok: 2000, low: 500, full: 14, tight: 8, critical: 2 };
+let level: keyof typeof FREE;
+let directory: ReturnType<typeof makeTemporaryDirectory>;
+let running: Runtime | null = null;
+let lines: string[];
+
+t.before.each(() => {
+  [level, lines, directory] = ['ok', [], makeTemporaryDirectory('small-disk')];
+  const space = (path: string) =>
+    path.startsWith(directory.path) ? { bsize: 1 << 20, blocks: 1 << 20, bavail: FREE[level] } : statfsSync(path);
+  Object.assign(fs, { statfsSync: space });
+});
+
+t.after.each(async () => {
+  await running?.stop();
+  Object.assign(fs, { statfsSync });
+  directory.remove();
+});
+
+async function begin(config: Configuration): Promise<Runtime> {
+  await running?.stop();
+  const ensemble = { dataDir: directory.path, clientPort: 0, metricsPort: 0, replicas: 1 };
+  running = await start({
+    config: { ensemble, propagator: 'log', ...config },
+    log: (_, text) => void lines.push(text),
+  });
+  return running;
+}
+
+async function reach(runtime: Runtime, wanted: typeof level): Promise<void> {
+  level = wanted;
+  await eventually(async () => (await runtime.status()).disk?.freeBytes === FREE[wanted] << 20);
+}
+
+const counter = defineHandler({
+  name: 'counter',
+  state: true,
+  create: () => ({ handle: (_, { state = 0 }) => ({ state: Number(state) + 1 }) }),
+});
+const COUNTER = { name: 'counter', topic: 'counts', handler: counter };
+const topicOf = async (runtime: Runtime, name: string) => (await runtime.eventLog()).openTopic(name);
+const statusOf = (runtime: Runtime, pipeline: string) =>
+  runtime.pipelines.status().pipelines.find(({ name }) => name === pipeline);
+
+t('the log, status, the metrics and the page warn with the largest topic, and a large disk stops nothing', async () => {
+  const runtime = await begin({ pipelines: [COUNTER] });
+  await runtime.publish(
+    'counts',
+    numbered(0, 20, 1).map((event) => ({ ...event, data: 'x'.repeat(100_000) })),
+  );
+  assert.is((await runtime.status()).disk?.state, 'ok');
+  await reach(runtime, 'low');
+  const advice = /opic counts takes [\d.]+ MiB: set keepHandledMs/;
+  await eventually(() => lines.some((line) => line.includes('the disk is running out') && advice.test(line)));
+  const status = await runtime.status();
+  assert.match(formatStatus(status), advice);
+  assert.match(findingsOfProcess(status).find(({ label }) => label === 'Disk low')?.advice ?? '', advice);
+  const metrics = async () => (await fetch(`http://127.0.0.1:${status.replicas[0]?.metricsPort}/metrics`)).text();
+  await eventually(async () => /disk_low\S* 1.*disk_full\S* 0.*disk_topic_bytes\S*"counts"/s.test(await metrics()));
+  await runtime.publish('counts', numbered(0, 1, 1));
+});
+
+t('a full disk refuses new events, but lets the app start, finish its backlog and erase', async () => {
+  let runtime = await begin({ pipelines: [COUNTER] });
+  await runtime.pause('counter');
+  await runtime.publish('counts', numbered(0, 20, 2));
+  level = 'full';
+  const feed = { name: 'feed', topic: 'made', generator: { use: 'load', options: { count: 5 } } };
+  runtime = await begin({ pipelines: [COUNTER, feed] });
+  const refusal = await runtime.publish('counts', numbered(20, 2, 2)).catch((error) => error);
+  assert.equal([refusal?.code, refusal?.refused.length], ['DISK_FULL', 2]);
+  await runtime.resume('counter');
+  await eventually(async () => (await runtime.stateOf('counter', 'k0')) === 10);
+  await runtime.erase('k0');
+  assert.is(statusOf(runtime, 'feed')?.generated, 0);
+  await reach(runtime, 'ok');
+  await runtime.publish('counts', refusal.refused);
+  await eventually(async () => (await runtime.stateOf('counter', 'k1')) === 11);
+  await eventually(async () => (await runtime.stateOf('counter', 'k0')) === 1);
+  await eventually(() => statusOf(runtime, 'feed')?.generated === 5);
+});
+
+t('keepHandledMs waits for every group, and spares topics without one, tables and dead letters', async () => {
+  const failing = { use: () => Promise.reject(new Error('no')), retry: { attempts: 1 } };
+  const runtime = await begin({
+    propagator: { use: 'log', options: { keepHandledMs: 1 } },
+    topics: { unread: {}, table: { cleanup: 'both' }, young: { keepHandledMs: 3_600_000 }, last: { partitions: 2 } },
+    pipelines: [
+      COUNTER,
+      { name: 'slow', topic: 'counts', handler: failing },
+      ...['table', 'young', 'last'].map((name) => ({ name, topic: name, handler: () => {} })),
+    ],
+  });
+  const startOf = async (name: string) =>
+    (await topicOf(runtime, name)).partitions.reduce((sum, one) => sum + one.start, 0);
+  await runtime.pause('slow');
+  const events = numbered(0, 8, 8).map((event) => ({ ...event, data: 'x'.repeat(10_000) }));
+  const kept = ['counts', 'unread', 'table', 'young'];
+  for (const name of kept) await runtime.publish(name, events);
+  for (const end of [8, 16]) {
+    await runtime.publish('last', events);
+    await eventually(async () => (await startOf('last')) === end);
+  }
+  assert.equal(await Promise.all(kept.map(startOf)), [0, 0, 0, 0]);
+  await runtime.resume('slow');
+  await eventually(() => bytesIn(join(directory.path, 'events/counts')) < 10_000);
+  const own = (await runtime.topics()).filter(({ topic }) => topic.includes('.'));
+  assert.ok(own.length >= 2 && own.every(({ settings }) => settings.keepHandledMs == null));
+});
+
+t('a pipeline without offsets has handled nothing, and a delayed event outlives its place in the topic', async () => {
+  const config = { topics: { counts: { keepHandledMs: 1 } }, pipelines: [COUNTER] };
+  let runtime = await begin({ pipelines: [COUNTER] });
+  await runtime.publish('counts', { type: 'later', partitionkey: 'k', notbefore: '2999-01-01T00:00:00Z' });
+  const log = await runtime.eventLog();
+  const topic = await log.openTopic('counts');
+  const remove = (...groups: string[]) =>
+    removeHandled(topic, { beforeMs: Date.now() + 1, groups: async () => groups, znodes: log.znodes });
+  await runtime.publish('counts', numbered(0, 3, 1));
+  await eventually(async () => (await remove('counter', 'new')) === 'new');
+  assert.is(topic.partition(0).start, 0);
+  runtime = await begin(config);
+  await eventually(async () => (await topicOf(runtime, 'counts')).partition(0).start === 4);
+  runtime = await begin(config);
+  await eventually(() => statusOf(runtime, 'counter')?.delayed === 1);
+});
+
+t("a definition's keepHandledMs applies only to a topic that it creates, and the configuration wins", async () => {
+  const handler = defineHandler({ name: 'job', keepHandledMs: 5000, create: () => ({ handle: () => {} }) });
+  await begin({ topics: { old: {} } });
+  const names = ['old', 'fresh', 'chosen'];
+  const pipelines = names.map((name) => ({ name, topic: name, handler }));
+  const runtime = await begin({ topics: { chosen: { keepHandledMs: null } }, pipelines });
+  const found = await Promise.all(names.map(async (name) => (await topicOf(runtime, name)).settings.keepHandledMs));
+  assert.equal(found, [undefined, 5000, null]);
+});
+
+t.run();
