@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
-import { type Runtime, start } from '../../runtime/app/index.ts';
+import { type CloudEvent, type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -43,8 +43,8 @@ t.after(async () => {
   directory.remove();
 });
 
-function configOf(pipeline: object = {}) {
-  const generator = { use: 'outbox', options: { driver, connection: database.connection, everyMs: 20 } };
+function configOf(pipeline: object = {}, table = 'outbox') {
+  const generator = { use: 'outbox', options: { driver, connection: database.connection, everyMs: 20, table } };
   const handler = { use: join(directory.path, 'list.mjs'), threads: 0 };
   return {
     ensemble: { replicas: 1, clientPort: 0, dataDir: join(directory.path, `data-${tests}`) },
@@ -147,6 +147,63 @@ t('a bad row is a dead letter, and large ids, integer keys and timestamps read r
   assert.equal(await stateOf('42'), [{ id: '9007199254740993' }]);
   assert.match(runtime?.pipelines.deadLetters()[0]?.cause.message ?? '', /the data of row 1 is not JSON/);
 });
+
+/** Runs until the table has only `staying` rows. */
+async function carry(table: string, sql: string, staying = 0) {
+  await database.query(sql);
+  const events: CloudEvent[] = [];
+  const lines: string[] = [];
+  const config = configOf({ handler: (event: CloudEvent) => void events.push(event) }, table);
+  runtime = await start({ config, log: (_, text) => void lines.push(text) });
+  await eventually(async () => (await database.query(`SELECT 1 FROM ${table}`)).length <= staying, POLLING);
+  await runtime.pipelines.drain('shop');
+  const letters = runtime.pipelines.deadLetters().map(({ event }) => event);
+  return { events, letters, count: (text: RegExp) => lines.filter((line) => text.test(line)).length };
+}
+
+t("Prisma's table is read with its 64-bit numbers and its times in UTC, and each doubt gets one warning", async () => {
+  process.env.TZ = 'Asia/Tokyo';
+  const { events, count } = await carry(
+    '"Outbox"',
+    `CREATE TABLE "Outbox" ("id" TEXT PRIMARY KEY, "eventType" TEXT, "partitionKey" TEXT, "payload" JSONB, "notBefore" TIMESTAMP(3), "createdAt" TIMESTAMP(3));
+    INSERT INTO "Outbox" SELECT gen_random_uuid(), 'placed', 'ada', '{"n": 9007199254740993}', '2001-01-01 12:00', now() FROM generate_series(1, 250)`,
+  ).finally(() => delete process.env.TZ);
+  const seen = events.map(({ type, partitionkey, data, notbefore }) => [type, partitionkey, data, notbefore]);
+  assert.equal(seen, Array(250).fill(['placed', 'ada', { n: '9007199254740993' }, '2001-01-01T12:00:00Z']));
+  assert.equal([count(/column createdAt/), count(/ids without an order/), count(/has the column/)], [1, 1, 1]);
+});
+
+t('without a column for the data, the other columns are the data', async () => {
+  const { events, count } = await carry(
+    'mails',
+    `CREATE TABLE mails (id serial, event_type text, partition_key text, body text, time bigint);
+    INSERT INTO mails VALUES (1, 'sent', 'ada', 'hello', 1000000000), (2, 'sent', 'ada', 'hello', 1000000000000)`,
+  );
+  const seen = events.map(({ data, time }) => [data, time]);
+  assert.equal([seen, count(/ids/)], [Array(2).fill([{ body: 'hello' }, '2001-09-09T01:46:40.000Z']), 0]);
+});
+
+t(
+  'an invalid row is whole in its dead letter, and one that is too large for that stays and blocks no other',
+  async () => {
+    const { events, letters } = await carry(
+      'blobs',
+      `CREATE TABLE blobs (id serial, type text, payload bytea, shop text);
+    INSERT INTO blobs VALUES (1, NULL, '7', 'a'), (2, 'x', decode('ff00', 'hex'), 'b'),
+      (3, 'x', convert_to('"' || repeat('x', 17000000) || '"', 'utf8'), 'c'), (4, 'x', '8', 'd')`,
+      1,
+    );
+    assert.equal(letters, [
+      { id: '1', data: 7, columns: '{"shop":"a"}' },
+      { id: '2', type: 'x', data_base64: '/wA=', columns: '{"shop":"b"}' },
+    ]);
+    assert.equal(
+      events.map(({ data }) => data),
+      [8],
+    );
+    await reports(/row 3 stays in blobs/);
+  },
+);
 
 t('settings that could lose the event of a deleted row are refused', async () => {
   await assert.rejects(start({ config: configOf({ propagator: 'memory' }) }), /log or kafka/);

@@ -18,22 +18,24 @@
  *
  * | column | value |
  * |---|---|
- * | `id` | the event's id. It must never repeat (in SQLite, use `AUTOINCREMENT`). Rows that are committed are read in this order |
- * | `data` | JSON in a string, or an object or array in a JSON column |
- * | `type`, `partitionkey`, `subject`, `time`, `notbefore`, `expiresat`, `priority`, `traceparent` | the event's attributes. Only `type` is required, and other columns are ignored |
+ * | `id` | the event's id. It must never repeat (in SQLite, use `AUTOINCREMENT`). Rows that are committed are read in this order, so random ids get a warning |
+ * | `data` | JSON in a string, or an object or array in a JSON column. Without this column, the data is an object with the table's other columns |
+ * | `type`, `partitionkey`, `subject`, `time`, `notbefore`, `expiresat`, `priority`, `traceparent` | the event's attributes. Only `type` is required. A time without a zone is in UTC, and a number is seconds or milliseconds since 1970 |
  *
- * A row that is not a valid event becomes a dead letter. If you restore a backup of Threadkeeper, the events after it are lost like any
+ * Where a column is absent, other spellings count: `partition_key`, `notBefore` and the like, `event_type`, `payload` or `event_data`, and
+ * `aggregate_id` for the key. Any other column is left out, with a warning.
+ *
+ * A row that is not a valid event becomes a dead letter, with those other columns in its attribute `columns`. If it has more than 64 KiB,
+ * it stays in the table instead, and `status` names it. If you restore a backup of Threadkeeper, the events after it are lost like any
  * others, because their rows are gone.
  */
 
 import { checked, defineGenerator, fields, json, number, type StepContext, text } from 'threadkeeper/plugin';
 import { Connection, loadDriver, reasonOf, type SqlDatabase } from '../../handlers/sql/connection.ts';
-import { eventOf, nextRows, type Receipt, receiptOf, receiptsIn } from './rows.ts';
+import { OutboxTable, type Receipt, receiptsIn } from './rows.ts';
 
 /** The name is inserted into statements. */
-const TABLE_NAME = /^(?:[A-Za-z_]\w*\.)?[A-Za-z_]\w*$/;
-/** Their receipts must fit into a checkpoint. */
-const ROWS_MAX = 200;
+const TABLE_NAME = /^(?:(["`]?)[A-Za-z_]\w*\1\.)?(["`]?)[A-Za-z_]\w*\2$/;
 const RETRY_MS = 1000;
 /** A connection that a firewall has dropped never responds. */
 const TIMEOUT_MS = 30_000;
@@ -43,8 +45,10 @@ const options = fields({
   driver: text(),
   /** Passed to the driver. */
   connection: json({}),
-  /** Name of the table, optionally with its schema. */
-  table: checked(text('outbox'), (table) => (TABLE_NAME.test(table) ? null : 'a table name of letters, digits and _')),
+  /** Name of the table, optionally with its schema. PostgreSQL needs quotes for capitals, as in Prisma's `"Outbox"`. */
+  table: checked(text('outbox'), (table) =>
+    TABLE_NAME.test(table) ? null : 'a table name of letters, digits and _, which may be in quotes',
+  ),
   /** Milliseconds between two reads of an empty table. */
   everyMs: number({ min: 1, max: 2 ** 31 - 1, otherwise: 250 }),
 });
@@ -58,21 +62,23 @@ export default defineGenerator({
       () => open(settings),
       async () => {},
     );
-    const limit = Math.min(ROWS_MAX, context.batchSize ?? ROWS_MAX);
+    const outbox = new OutboxTable(table, context);
+    const hint = /^[\w.]*[A-Z]\w*$/.test(table)
+      ? ' (in PostgreSQL, put a table name with capitals in double quotes)'
+      : '';
     // The checkpoint is committed with the events. So after a crash, their rows are deleted instead of read again.
     let stored: readonly Receipt[] = receiptsIn(context.checkpoint);
     try {
       for (;;) {
-        const rows = await persistently(
-          connection,
-          (database) => nextRows(database, { table, limit, stored }),
-          context,
-        );
-        if (rows.length + stored.length > 0) {
-          stored = rows.map(receiptOf);
-          yield { events: rows.map(eventOf), checkpoint: { stored } };
+        const next = (database: SqlDatabase) => outbox.next(database, stored);
+        const { events, receipts } = await persistently(connection, next, context, hint);
+        const { problem } = outbox;
+        context.report?.(problem === null ? { state: 'ok' } : { state: 'degraded', detail: problem });
+        if (receipts.length + stored.length > 0) {
+          stored = receipts;
+          yield { events, checkpoint: { stored } };
         }
-        if (rows.length === 0) await context.clock.wait(everyMs, context.signal);
+        if (events.length === 0) await context.clock.wait(everyMs, context.signal);
       }
     } finally {
       await connection.close();
@@ -85,6 +91,7 @@ async function persistently<Result>(
   connection: Connection,
   work: (database: SqlDatabase) => Promise<Result>,
   { clock, signal, report }: StepContext,
+  hint: string,
 ): Promise<Result> {
   for (;;) {
     signal.throwIfAborted();
@@ -95,12 +102,10 @@ async function persistently<Result>(
       .wait(TIMEOUT_MS, attempt.signal)
       .then(() => Promise.reject(new Error(`no response for ${TIMEOUT_MS} ms`)));
     try {
-      const result = await Promise.race([connection.use(work, attempt.signal), timeout]);
-      report?.({ state: 'ok' });
-      return result;
+      return await Promise.race([connection.use(work, attempt.signal), timeout]);
     } catch (error) {
       if (signal.aborted || report === undefined) throw error;
-      report({ state: 'degraded', detail: `rows wait in the outbox: ${reasonOf(error)}` });
+      report({ state: 'degraded', detail: `rows wait in the outbox: ${reasonOf(error)}${hint}` });
     } finally {
       signal.removeEventListener('abort', end);
       end();

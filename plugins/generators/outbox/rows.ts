@@ -1,38 +1,115 @@
-/** Reads and deletes the rows of an outbox table, and turns them into events. */
+/** Reads the rows of an outbox table, and deletes those whose events or dead letters are stored. */
 
 import { createHash } from 'node:crypto';
-import { type EventInit, parseJson, UndecodedEvent } from 'threadkeeper/plugin';
-import { reasonOf, type SqlDatabase } from '../../handlers/sql/connection.ts';
+import { type EventInit, type StepContext, UndecodedEvent } from 'threadkeeper/plugin';
+import type { SqlDatabase } from '../../handlers/sql/connection.ts';
+import { Columns, idOf, plain, type Row } from './columns.ts';
 
-type Row = Readonly<Record<string, unknown>>;
 /** A row whose event is stored. The digest protects a new row with the same id, in a table that was created again. */
 export type Receipt = readonly [id: string, digest: string];
 
-const ATTRIBUTES = ['partitionkey', 'subject', 'time', 'notbefore', 'expiresat', 'priority', 'traceparent'];
-
-interface Position {
-  readonly table: string;
-  readonly limit: number;
-  readonly stored: readonly Receipt[];
+interface Batch {
+  readonly events: (EventInit | UndecodedEvent)[];
+  readonly receipts: Receipt[];
 }
 
-/** Deletes the rows whose events are stored, and reads the next ones. It is safe to repeat. */
-export async function nextRows(database: SqlDatabase, { table, limit, stored }: Position): Promise<readonly Row[]> {
-  const digests = new Map(stored);
-  const isStored = (row: Row): boolean => digests.has(idOf(row)) && digests.get(idOf(row)) === receiptOf(row)[1];
-  const byIds = (verb: string, ids: readonly string[]) => ({
-    sql: `${verb} FROM ${table} WHERE id IN (${ids.map(() => '?').join(', ')})`,
-    params: ids,
-  });
-  const left =
-    stored.length === 0 ? [] : (await database.query(byIds('SELECT *', [...digests.keys()]))).filter(isStored);
-  if (left.length > 0) await database.transaction([byIds('DELETE', left.map(idOf))]);
-  const rows = await database.query({ sql: `SELECT * FROM ${table} ORDER BY id LIMIT ${limit}`, params: [] });
-  if (rows.some(isStored))
-    throw new Error(
-      `deleted rows are still in ${table}: check its row-level policies, and that the driver reads no replica`,
-    );
-  return rows;
+/** Their receipts must fit into a checkpoint, and their ids into a statement. */
+const ROWS_MAX = 200;
+/** A dead letter that is too large for its topic is stored without its event. So a larger invalid row stays in the table. */
+const LETTER_BYTES_MAX = 64 << 10;
+const READ_AGAIN_MS = 60_000;
+/** Integers, UUIDs of version 7, and ULIDs. */
+const ORDERED_ID = /^(-?\d+|[\da-f]{8}-[\da-f]{4}-7[\da-f-]{21}|0[\dA-HJKMNP-TV-Z]{25})$/i;
+
+export class OutboxTable {
+  readonly #name: string;
+  readonly #context: StepContext;
+  readonly #warned = new Set<string>();
+  /** The rows that stay, by id. Reads pass over them for a while. */
+  readonly #staying = new Map<string, { readonly fault: string; readonly atMs: number }>();
+  #lastDeleted: readonly string[] = [];
+
+  constructor(name: string, context: StepContext) {
+    this.#name = name;
+    this.#context = context;
+  }
+
+  /** Why rows stay in the table, if any do. */
+  get problem(): string | null {
+    const [first] = this.#staying;
+    if (first === undefined) return null;
+    const more = this.#staying.size > 1 ? ` (and ${this.#staying.size - 1} more)` : '';
+    return `row ${first[0]}${more} stays in ${this.#name} until you fix or delete it: ${first[1].fault}`;
+  }
+
+  /** Deletes the rows whose events are stored, and reads the next ones. It is safe to repeat. */
+  async next(database: SqlDatabase, stored: readonly Receipt[]): Promise<Batch> {
+    const isStored = matcherOf(stored);
+    const ids = stored.map(([id]) => id);
+    const left = ids.length === 0 ? [] : (await database.query(this.#byIds('SELECT *', 'IN', ids))).filter(isStored);
+    if (left.length > 0) {
+      await database.transaction([this.#byIds('DELETE', 'IN', left.map(idOf))]);
+      this.#lastDeleted = left.map(idOf);
+    }
+    const rows = await this.#read(database);
+    if (rows.some(isStored)) {
+      const fix = 'check its row-level policies, and that the driver reads no replica';
+      throw new Error(`deleted rows are still in ${this.#name}: ${fix}`);
+    }
+    return await this.#batchOf(rows);
+  }
+
+  #read(database: SqlDatabase): Promise<readonly Row[]> {
+    const { clock, batchSize = ROWS_MAX } = this.#context;
+    for (const [id, { atMs }] of this.#staying) if (clock.elapsedMs() - atMs >= READ_AGAIN_MS) this.#staying.delete(id);
+    const passed = [...this.#staying.keys()].slice(0, ROWS_MAX);
+    const all = { sql: `SELECT * FROM ${this.#name}`, params: [] };
+    const { sql, params } = passed.length === 0 ? all : this.#byIds('SELECT *', 'NOT IN', passed);
+    return database.query({ sql: `${sql} ORDER BY id LIMIT ${Math.min(ROWS_MAX, batchSize)}`, params });
+  }
+
+  #byIds(verb: string, test: 'IN' | 'NOT IN', ids: readonly string[]) {
+    return { sql: `${verb} FROM ${this.#name} WHERE id ${test} (${ids.map(() => '?').join(', ')})`, params: ids };
+  }
+
+  async #batchOf(rows: readonly Row[]): Promise<Batch> {
+    const batch: Batch = { events: [], receipts: [] };
+    if (rows[0] === undefined) return batch;
+    const columns = new Columns(rows[0]);
+    this.#warnOf(columns, rows.map(idOf));
+    for (const row of rows) {
+      const { event, fault: unreadable } = columns.eventOf(row);
+      const fault = unreadable ?? (await this.#context.faultsOf?.([event]))?.[0] ?? null;
+      const whole = fault === null ? event : columns.withLeftOut(event, row);
+      if (fault !== null && Buffer.byteLength(JSON.stringify(whole)) > LETTER_BYTES_MAX) {
+        this.#staying.set(idOf(row), { fault, atMs: this.#context.clock.elapsedMs() });
+        continue;
+      }
+      batch.events.push(unreadable === null ? whole : new UndecodedEvent(whole, unreadable));
+      batch.receipts.push([idOf(row), digestOf(columns.contentOf(row))]);
+    }
+    return batch;
+  }
+
+  #warnOf({ leftOut, fields }: Columns, ids: readonly string[]): void {
+    const warn = (text: string): void => {
+      if (!this.#warned.has(text)) this.#context.log.warn(`table ${this.#name} ${text}`);
+      this.#warned.add(text);
+    };
+    for (const column of leftOut)
+      warn(
+        `has the column ${column}, which events leave out. It is deleted with its row: put what you need into the data`,
+      );
+    if (fields.length > 0) warn(`has no column data or payload, so the data is an object with ${fields.join(', ')}`);
+    if (ids.some((id, at) => !ORDERED_ID.test(id) || Number(id) < Number(ids[at - 1])))
+      warn(
+        "has ids without an order, so a key's events may overtake each other: use a sequence, or UUIDs of version 7",
+      );
+    if (ids.some((id) => this.#lastDeleted.includes(id)))
+      warn(
+        'uses the ids of deleted rows again, so new events can be taken for duplicates: in SQLite, use AUTOINCREMENT',
+      );
+  }
 }
 
 /** Another generator may have left the checkpoint. */
@@ -42,33 +119,22 @@ export function receiptsIn(checkpoint: unknown): readonly Receipt[] {
   return Array.isArray(stored) ? stored : [];
 }
 
-export function receiptOf(row: Row): Receipt {
-  const content = JSON.stringify([row.type, row.partitionkey, row.data].map(plain));
-  return [idOf(row), createHash('sha256').update(content).digest('base64url').slice(0, 16)];
+/** Receipts of earlier releases cover only the three columns that those knew. */
+function matcherOf(stored: readonly Receipt[]): (row: Row) => boolean {
+  const digests = new Map(stored);
+  return (row) => {
+    const digest = digests.get(idOf(row));
+    if (digest === undefined) return false;
+    return (
+      digest === digestOf([row.type, row.partitionkey, row.data]) ||
+      digest === digestOf(new Columns(row).contentOf(row))
+    );
+  };
 }
 
-export function eventOf(row: Row): EventInit | UndecodedEvent {
-  const given = ATTRIBUTES.filter((name) => plain(row[name]) !== null);
-  const attributes = given.map((name) => [name, name === 'priority' ? Number(row[name]) : String(plain(row[name]))]);
-  const event: EventInit = { ...Object.fromEntries(attributes), id: idOf(row), type: plain(row.type) };
-  const data = plain(row.data);
-  if (data === null) return event;
-  try {
-    return { ...event, data: typeof data === 'string' ? parseJson(data) : data };
-  } catch (error) {
-    return new UndecodedEvent({ ...event, data }, `the data of row ${event.id} is not JSON: ${reasonOf(error)}`);
-  }
-}
-
-/** An id that a driver has rounded would delete another row. */
-function idOf({ id }: Row): string {
-  if (typeof id === 'string' || typeof id === 'bigint' || Number.isSafeInteger(id)) return String(id);
-  throw new Error(`the driver must return the column id as a string or an exact integer, found ${String(id)}`);
-}
-
-/** Drivers return some column types as values that JSON lacks. */
-function plain(value: unknown): unknown {
-  if (value instanceof Date) return value.toJSON();
-  if (value instanceof Uint8Array) return new TextDecoder().decode(value);
-  return typeof value === 'bigint' ? String(value) : (value ?? null);
+function digestOf(content: readonly unknown[]): string {
+  return createHash('sha256')
+    .update(JSON.stringify(content.map(plain)))
+    .digest('base64url')
+    .slice(0, 16);
 }

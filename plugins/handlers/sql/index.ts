@@ -19,6 +19,7 @@
  *
  *     export default ({ file }) => {
  *       const db = new Database(file);
+ *       db.defaultSafeIntegers(true); // keeps 64-bit numbers
  *       const run = db.transaction((list) => list.forEach(({ sql, params }) => db.prepare(sql).run(...params)));
  *       return {
  *         query: async ({ sql, params }) => db.prepare(sql).all(...params),
@@ -35,6 +36,8 @@
  *     export default async (connection) => {
  *       const client = new pg.Client({ connectionTimeoutMillis: 5000, ...connection });
  *       client.on('error', () => {}); // the next query reports it
+ *       // As strings, JSON keeps its 64-bit numbers, and a time without a zone is read as UTC.
+ *       for (const type of ['JSON', 'JSONB', 'TIMESTAMP']) client.setTypeParser(pg.types.builtins[type], String);
  *       await client.connect();
  *       const query = async ({ sql, params }) => {
  *         let count = 0;
