@@ -32,8 +32,9 @@ export class CodeCache {
 
   /** @param url  its name in stack traces @returns the value of the script */
   run<Value>(url: string, source: Buffer): Value {
-    // Unlike a Script, a Function belongs to the sandbox that it is created in.
-    if (this.#file === '') return new Function(`return ${source}\n//# sourceURL=${url}`)();
+    // Unlike a Script, this code belongs to the sandbox that it is created in. A Function would shift its lines by two.
+    // biome-ignore lint/security/noGlobalEval: the source is this package's own
+    if (this.#file === '') return globalThis.eval(`${source}\n//# sourceURL=${url}`);
     const [digest, code] = this.#read().get(url) ?? [];
     const cachedData = code !== undefined && digest === digestOf(source, code) ? code : undefined;
     const script = new Script(source.toString(), { filename: url, cachedData });

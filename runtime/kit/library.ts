@@ -3,8 +3,8 @@
  * several hundred files, on every thread, and that was most of a start.
  *
  * The build (app/build/pack-library.ts) turns each module into a function, and leaves a stub in its place that calls `load`. So a
- * module exists once, however it is reached, and runs only when it is needed. Stack traces name the stub, with the lines of the
- * original in `dist/modules`.
+ * module exists once, however it is reached, and runs only when it is needed. Stack traces name the original in
+ * `dist/modules`, which has the same lines.
  */
 
 import * as fs from 'node:fs';
@@ -58,7 +58,7 @@ function run(path: string): unknown {
     throw new Error(`${path} was compiled after the last full build: run npm run build`);
   }
   const [offset = 0, length = 0] = index[path] ?? [];
-  const module = cache.run<ModuleFunction>(url, read(4 + indexBytes + offset, length));
+  const module = cache.run<ModuleFunction>(`${DIST}modules/${path}`, read(4 + indexBytes + offset, length));
   return module(load, (specifier) => importFrom(url, specifier), { url, resolve: (name) => import.meta.resolve(name) });
 }
 

@@ -103,11 +103,11 @@ function stubOf(path: string, modules: Modules): string {
     return [...exports, ...exportsAllOf.flatMap(exportsOf)];
   };
   const names = new Set(exportsOf(path));
+  const loader = isEntryPoint(path) ? '#packaging' : `./${posix.relative(posix.dirname(path), LOADER)}`;
   const hasDefault = names.delete('default');
   return [
     `${STUB}. The code is in dist/modules/${path}.`,
-    ...(isEntryPoint(path) ? ["import '#packaging';"] : []),
-    `import { load as $load } from './${posix.relative(posix.dirname(path), LOADER)}';`,
+    `import { load as $load } from '${loader}';`,
     `export const { ${[...names].join(', ')} } = $load('${path}');`,
     hasDefault ? `export default $load('${path}').default;\n` : '',
   ].join('\n');

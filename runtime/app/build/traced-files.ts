@@ -32,7 +32,10 @@ const NAMED_STUBS = /(-thread|\/module-hooks|\/server-version)\.js$/;
 export function writeTracedFiles(library: Library): void {
   replace(join(DIST, 'runtime/kit/traced-files.cjs'), listOf(library));
   // The entry points import it as `#packaging`. Bundlers get ../bundled.ts instead, so they never meet an optional package.
-  replace(join(DIST, 'runtime/kit/packaging.mjs'), "export const forTracers = () => import('./traced-files.cjs');\n");
+  replace(
+    join(DIST, 'runtime/kit/packaging.mjs'),
+    "export { load } from './library.js';\nexport const forTracers = () => import('./traced-files.cjs');\n",
+  );
 }
 
 function listOf({ paths, packed }: Library): string {

@@ -95,6 +95,21 @@ const syncMode = new SyncMode();
 
 const FLAGS = { read: 'r', update: 'r+', create: 'wx+' } as const;
 
+/** Node.js's permission model forbids syncs, and has no flag that allows them. */
+function syncWith(sync: (fd: number) => void, fd: number): void {
+  try {
+    sync(fd);
+  } catch (cause) {
+    const code = 'ERR_ACCESS_DENIED';
+    if (systemCodeOf(cause) !== code) throw cause;
+    const fix =
+      'Start Node.js without --permission, or run Threadkeeper in another process and call it with connectRuntime';
+    throw Object.assign(new Error(`Threadkeeper needs fsync, which the permission model forbids. ${fix}`, { cause }), {
+      code,
+    });
+  }
+}
+
 /** Windows refuses to sync a directory. */
 const SYNCS_DIRECTORIES = process.platform !== 'win32';
 
@@ -109,7 +124,7 @@ export const nodeFileSystem: FileSystem = {
     if (where !== 'pool' && syncMode.isInline()) datasyncInline(fd, callback);
     else fs.fdatasync(fd, callback);
   },
-  datasyncSync: (fd) => fs.fdatasyncSync(fd),
+  datasyncSync: (fd) => syncWith(fs.fdatasyncSync, fd),
   syncDirectory(path, callback) {
     if (!SYNCS_DIRECTORIES) return queueMicrotask(() => callback(null));
     fs.open(path, 'r', (openError, fd) => {
@@ -124,7 +139,7 @@ export const nodeFileSystem: FileSystem = {
     if (!SYNCS_DIRECTORIES) return;
     const fd = fs.openSync(path, 'r');
     try {
-      fs.fsyncSync(fd);
+      syncWith(fs.fsyncSync, fd);
     } finally {
       fs.closeSync(fd);
     }

@@ -19,7 +19,8 @@ interface RejectionScope {
   readonly log: CauseLog;
 }
 
-const OUR_FOLDERS = ['core/', 'runtime/'].map((folder) => new URL(`../../../../${folder}`, import.meta.url).href);
+const DIST = new URL('../../../../', import.meta.url).href;
+const OUR_FOLDERS = [`${DIST}core/`, `${DIST}runtime/`];
 
 const watched = new Set<RejectionScope>();
 let isWrapped = false;
@@ -53,8 +54,11 @@ function wrapEmit(): void {
 function isTaken(reason: unknown): boolean {
   if (watched.size === 0) return false;
   const { message, stack = '' } = failureOf(reason);
-  // The message may name files too.
-  const frames = stack.split('\n').filter((line) => /^\s+at /.test(line));
+  // The message may name files too. Our own modules appear under the names of their originals.
+  const frames = stack
+    .replaceAll(`${DIST}modules/`, DIST)
+    .split('\n')
+    .filter((line) => /^\s+at /.test(line));
   const passes = (url: string, end = '?:'): boolean => frames.some((frame) => names(frame, url, end));
   const report = ({ log }: RejectionScope, who: string): true => {
     log.warn(`${who}: a promise was rejected, and nothing awaited it`, { plugin: who, hook: '', message, stack });
