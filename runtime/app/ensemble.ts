@@ -30,7 +30,7 @@ import {
 } from '../ensemble/storage/session-secret.ts';
 import type { ControlLink } from '../kit/bus/control.ts';
 import { monotonicMs, wallMs } from '../kit/clock.ts';
-import type { Log } from '../kit/logger.ts';
+import { isHostLog, type Log } from '../kit/logger.ts';
 import { type DataDirectories, EVENTS_FOLDER, openDirectories, useOfDirectories } from './data-directories.ts';
 import { listenError } from './listen-error.ts';
 
@@ -349,7 +349,13 @@ function supervise(
     history,
     sessionSecret,
     replicas: config.servers.map((server, index) => replicaOptions(config, server, { index, directories })),
-    settings: { ...plain, ...security, held, initLimitMs: config.initLimitTicks * config.tickTimeMs },
+    settings: {
+      ...plain,
+      ...security,
+      held,
+      forwardsLog: isHostLog(log),
+      initLimitMs: config.initLimitTicks * config.tickTimeMs,
+    },
     storage: plain,
     log,
     describePipelines,

@@ -51,6 +51,7 @@ export type {
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export {
+  type AppConfiguration,
   type Configuration,
   defineConfig,
   type EnsembleSettings,

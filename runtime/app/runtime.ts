@@ -29,10 +29,11 @@ import type { ClientOptions, ObservableClient, ZnodeState } from '../client/inde
 import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
 import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
-import type { Config } from '../events/pipeline/config/pipeline-config.ts';
+import type { Config, RunningConfig } from '../events/pipeline/config/pipeline-config.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
+import { pipelineSeams } from '../events/shared/seams.ts';
 import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { BrokerLags } from '../events/topics/groups/broker-lags.ts';
@@ -54,16 +55,9 @@ import type { TopicPlaces } from './move/topic-places.ts';
 import type { ExternalTopics, OpenExternalTopic } from './observers/external-topics.ts';
 import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
+import { LocalCalls } from './operations/local-calls.ts';
 import { Operations } from './operations/runtime-operations.ts';
-import {
-  FEEDS,
-  type FeedName,
-  type ItemOf,
-  OPERATIONS,
-  type OperationName,
-  type ParamsOf,
-  type ResultOf,
-} from './operations/table.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './operations/table.ts';
 import type { AllProcesses } from './processes/all-processes.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 import type { Processes } from './processes/processes.ts';
@@ -116,7 +110,7 @@ interface StartContext {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
-  readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
+  readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
   /** Waits until the ensemble can be used. Default: no wait. */
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;
 }
@@ -153,6 +147,7 @@ export class Runtime extends Operations {
   readonly #ending = sharedAbort();
   #beginning: Promise<boolean> = Promise.resolve(true);
   readonly #log: Log;
+  readonly #calls = new LocalCalls((text) => this.#log('warn', text));
   readonly #entryPoints: RuntimeParts['page'][];
   readonly #backup: ContinuousBackup | undefined;
   readonly #keepsBacklog: boolean;
@@ -511,12 +506,12 @@ export class Runtime extends Operations {
   /** @internal */
   protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
     this.#deleted?.throwIfAborted();
-    return await OPERATIONS[name].run(params, this);
+    return await this.#calls.perform(name, params, this);
   }
 
   /** @internal */
   protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
-    return FEEDS[name].run(params, this);
+    return this.#calls.observe(name, params, this);
   }
 
   async #begin(loaded: LoadedConfig, begin: StartContext): Promise<void> {
@@ -619,6 +614,7 @@ export class Runtime extends Operations {
       tree: clientTree({ connect: () => this.client() }),
       watch: (path) => this.watch(path),
       sharing: processes?.names ?? null,
+      seams: pipelineSeams(this.#log),
       onPublished: this.#warnOfJson,
       beforeReload: (wanted) => places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
@@ -628,7 +624,7 @@ export class Runtime extends Operations {
         await this.#openRegistry(config.ensemble, znodes);
         await this.#openKafka(config.ensemble);
         const registry = this.#registry === null ? {} : { registryUrl: this.#registry.url };
-        await onRunning?.(config, { kafkaPorts: this.#kafka?.ports ?? [], ...registry });
+        await onRunning?.(config as RunningConfig, { kafkaPorts: this.#kafka?.ports ?? [], ...registry });
       },
     });
   }

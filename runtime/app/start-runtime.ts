@@ -8,7 +8,7 @@ import { ConfigError } from '../../core/kit/errors.ts';
 import type { ProcessAddress } from '../ensemble/admin/admin-sockets.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
-import type { Config } from '../events/pipeline/config/pipeline-config.ts';
+import type { RunningConfig } from '../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { inEmptyContext } from '../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
@@ -38,14 +38,14 @@ export interface StartOptions {
   readonly cwd?: string;
   /** Set it to false to run only the ensemble. Default true. */
   readonly pipelines?: boolean;
-  /** Gets the log lines of the runtime and the ensemble. Default: stderr. Pipelines and plugins log to the console. */
+  /** Gets every log line. Those of pipelines and replicas start with their source in brackets. Default: the console. */
   readonly log?: Log;
   /** Ends a start that waits for its backup, or restores it: `start` then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
   /** Called once the ensemble is ready. Pipelines start after it resolves. */
   readonly onReady?: (ready: ReadyReport) => void | Promise<void>;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
-  readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
+  readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
 }
 
 /** The addresses and the start time of a runtime that is ready. */

@@ -56,15 +56,37 @@ export function logFormat(): LogFormat {
   return format;
 }
 
+const consoleLogs = new WeakSet<Log>();
+
 export function createLog(source: string): Log {
-  return (level, text, stack) => writeLog({ level, source, text, stack });
+  const log: Log = (level, text, stack) => writeLog({ level, source, text, stack });
+  consoleLogs.add(log);
+  return log;
+}
+
+/** Whether it is a program's own function, which then gets the lines of all sources. */
+export function isHostLog(log: Log): boolean {
+  return !consoleLogs.has(log);
+}
+
+/** Passes a line to a program's own function. If that throws, the line goes to the console, and its writer continues. */
+export function forwardLog(log: Log, line: LogLine): void {
+  try {
+    log(line.level, `[${line.source}] ${line.text}`, line.stack);
+    if (line.level !== 'info') remember(line);
+  } catch {
+    writeLog(line);
+  }
+}
+
+function remember({ level, source, text }: LogLine): void {
+  recent.push({ timeMs: wallMs(), level, source, text });
+  if (recent.length > RECENT_MAX) recent.shift();
 }
 
 /** @param output  Default: stderr */
 export function writeLog(line: LogLine, output: 'log' | 'error' = 'error'): void {
-  const { level, source, text } = line;
-  recent.push({ timeMs: wallMs(), level, source, text });
-  if (recent.length > RECENT_MAX) recent.shift();
+  remember(line);
   console[output](withoutEscapes(format === 'json' ? jsonLine(line) : textLine(line)));
 }
 

@@ -64,7 +64,7 @@ async function begin(topic: string): Promise<Runtime> {
   const handler = { use: testPlugin('scripted-handler'), threads: 0 };
   const pipelines = [{ name: topic, topic, propagator: propagator(), handler }];
   const config = { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines };
-  runtime = await start({ config, log: (line: unknown) => void lines.push(JSON.stringify(line)) });
+  runtime = await start({ config });
   await runtime.publish(topic, [event('first')]);
   await eventually(() => script.calls.includes('first'));
   return runtime;

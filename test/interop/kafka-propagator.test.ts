@@ -60,7 +60,6 @@ async function begin(topic: string, propagator: CheckedPropagator): Promise<Runt
       ensemble: { inMemory: true, clientPort: 0, replicas: 1 },
       pipelines: [{ name: topic, topic, propagator, handler }],
     },
-    log: () => undefined,
   });
   return runtime;
 }

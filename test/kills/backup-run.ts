@@ -201,7 +201,7 @@ async function restore(directory: string, { seed, least }: { readonly seed: numb
   const { findings } = verifyDirectory({ directory: backup, logDirectory: backup, onProgress: () => {} });
   const complaints = findings.filter(({ level }) => level === 'damage').map((one) => `${one.path}: ${one.problem}`);
   const log = (level: string, text: string): void => {
-    if (text.startsWith('restoring a backup: whatever was acknowledged after')) return;
+    if (text.startsWith('restoring a backup: whatever was acknowledged after') || text.startsWith('[')) return;
     if (level === 'error' || (level === 'warn' && /damage|lost|missing/.test(text))) complaints.push(text);
   };
   const runtime = await start({ config: configOf(cwd, kafkaPort, seed), cwd, log });

@@ -11,7 +11,25 @@ const t = suite('programs/packaging');
 const ROOT = resolve(import.meta.dirname, '../../..');
 
 const FILES = {
-  'whole.js': "import { start } from 'threadkeeper'; console.log(typeof start);",
+  'whole.js': `import { defineApp, defineTopic, NonRetryableError, start } from 'threadkeeper';
+    import * as plugin from 'threadkeeper/plugin';
+    console.log(defineTopic === plugin.defineTopic, NonRetryableError === plugin.NonRetryableError, typeof defineApp());
+    start();`,
+  'frames.js': `if (process.argv[2]) process.versions.bun = '1';
+    const { defineHandler } = await import('threadkeeper/plugin');
+    try { defineHandler({ name: 'a', concurrency: 0 }); } catch ({ stack }) { console.log(stack); }`,
+  'noisy.js': `import { defineHandler } from 'threadkeeper/plugin';
+    export default defineHandler({ name: 'noisy', retry: { attempts: 1 }, create: (_, { log }) => ({ handle() { log.info('hello'); throw new Error('oops'); } }) });`,
+  'logs.js': `import { connect } from 'node:net';
+    import { start } from 'threadkeeper';
+    const wanted = new Set([/^info .noisy handler noisy. hello/, /^warn .noisy.*dead letter.*oops.*noisy.js/s, /^warn .replica 1. /]);
+    const runtime = await start({
+      config: { ensemble: { inMemory: true, replicas: 1, clientPort: 0 }, pipelines: [{ name: 'noisy', topic: 'a', handler: './noisy.js' }] },
+      log: (...parts) => wanted.forEach((line) => line.test(parts.join(' ')) && wanted.delete(line) && wanted.size === 0 && runtime.close()),
+    });
+    await runtime.publish('a', { type: 'a' });
+    connect(runtime.connectString.split(':')[1], '127.0.0.1').on('error', () => {}).end(Buffer.alloc(8, 255)).resume();
+    process.on('exit', () => console.log(wanted.size));`,
   'parts.js': `import { connectRuntime } from 'threadkeeper/client';
     import { defineWorkflow } from 'threadkeeper/workflow';
     console.log(typeof connectRuntime, defineWorkflow({ name: 'order', startOn: 'placed', async run() {} }).name);`,
@@ -30,7 +48,11 @@ const project = makePageProject({ text: '', files: new Map(Object.entries(FILES)
 t.after(() => project.remove());
 
 function run(...args: readonly string[]): string {
-  const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: project.path, encoding: 'utf8' });
+  const { stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd: project.path,
+    encoding: 'utf8',
+    timeout: 50_000,
+  });
   return stdout + stderr;
 }
 
@@ -54,9 +76,29 @@ t('a handler file with an import alias gets a hint', () => {
   assert.match(run('main.js', './aliased.js'), '@/lib looks like an import alias');
 });
 
-t('a bundle may have clients and workflows, and one with the runtime names the line to add', () => {
+t('a bundle may have clients and workflows, and the main entry until a start, which names the line to add', () => {
   assert.is(runBundled('parts.js'), 'function order\n');
-  assert.match(runBundled('whole.js'), /^Error: threadkeeper was bundled.*\n.*serverExternalPackages/m);
+  assert.match(
+    runBundled('whole.js'),
+    /^true true object\n[\s\S]*^Error: threadkeeper was bundled.*\n.*serverExternalPackages/m,
+  );
+});
+
+t('a stack frame names a file that has its line, also without the code cache', () => {
+  for (const stack of [run('frames.js'), run('frames.js', 'uncached')]) {
+    const [, url = '', line] = /(file:\S+):(\d+):\d+/.exec(stack) ?? [];
+    assert.match(readFileSync(new URL(url), 'utf8').split('\n')[Number(line) - 1] ?? '', 'expected a concurrency');
+  }
+});
+
+t('the option log gets the lines of handlers, pipelines and replicas, and the console gets none', () => {
+  assert.is(run('logs.js'), '0\n');
+});
+
+t('under the permission model, an app runs or its error says what to do', () => {
+  const flag = process.allowedNodeEnvironmentFlags.has('--permission') ? '--permission' : '--experimental-permission';
+  const allowed = ['--allow-fs-read=*', '--allow-fs-write=*', '--allow-worker', '--allow-addons'];
+  assert.match(run(flag, ...allowed, 'main.js', './probe.js'), /^false false|Start Node.js without --permission/);
 });
 
 t('the entry points and the pipelines are in the pack', () => {

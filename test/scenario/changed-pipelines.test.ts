@@ -136,7 +136,7 @@ for (const side of ['log', 'kafka'] as const) {
       await now().pipelines.pause(a);
       await assert.rejects(restart(configOf([])), left);
       await restart(whole, false);
-      assert.equal([lines, (await now().status()).leftBehind], [[], undefined]);
+      assert.equal([lines.filter((line) => !line.startsWith('[')), (await now().status()).leftBehind], [[], undefined]);
       await restart(configOf([], { strict: false }));
       const status = await now().status();
       for (const text of [lines.join('\n'), formatStatus(status), findingsOfProcess(status)[0]?.detail ?? ''])

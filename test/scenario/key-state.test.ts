@@ -35,7 +35,7 @@ const pipelineOf = (settings: object = {}) => {
 
 async function startCounter(dataDir?: string) {
   const ensemble = { clientPort: 0, replicas: 1, ...(dataDir === undefined ? { inMemory: true } : { dataDir }) };
-  const runtime = await start({ config: { ensemble, pipelines: [pipelineOf()] }, log: () => {} });
+  const runtime = await start({ config: { ensemble, pipelines: [pipelineOf()] } });
   open.push(runtime);
   const send = async (type: string, partitionkey: string, more: object = {}): Promise<void> => {
     await runtime.publish('in', [{ type, partitionkey, ...more }]);

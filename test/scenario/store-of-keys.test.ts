@@ -22,14 +22,7 @@ const HOUR_MS = 3_600_000;
 let runtime: Runtime | null = null;
 let lines: string[] = [];
 
-const { error: printError } = console;
-
-t.before(() => {
-  console.error = (line: string) => lines.push(line);
-});
-
 t.after(async () => {
-  console.error = printError;
   await runtime?.close();
   directory.remove();
 });
@@ -57,7 +50,7 @@ async function restart(
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, name) };
   const pipelines = [{ name: pipeline, topic, handler: { use: handler, stateMiB } }];
   const config = { ensemble, propagator: 'log', topics: { [topic]: { partitions } }, pipelines };
-  runtime = await start({ log: () => {}, config });
+  runtime = await start({ log: (_, text) => void (text.startsWith('[') && lines.push(text)), config });
   return runtime;
 }
 

@@ -96,6 +96,7 @@ const ATTRIBUTE_NAME = /^[a-z0-9]+$/;
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}[Tt]\d{2}:\d{2}:\d{2}(\.\d+)?([Zz]|[+-]\d{2}:\d{2})$/;
 /** Matches nearly all times, and only valid ones. `Date.parse`, which checks month lengths, takes twice as long. */
 const USUAL_TIME = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d+)?Z$/;
+export const DELAY_HINT = 'to delay an event, set notbefore: new Date(Date.now() + ms).toISOString()';
 const INT32_MAX = 2 ** 31 - 1;
 
 /** Validates a value as a CloudEvent 1.0 in JSON format. @throws EventFormatError if it is invalid */
@@ -201,7 +202,8 @@ function faultsOf(event: Readonly<Record<string, unknown>>): string[] {
   if (data !== undefined && base64 !== undefined) faults.push('data_base64: not allowed together with data');
   for (const [name, value] of Object.entries(event)) {
     if (KNOWN.has(name)) continue;
-    if (!ATTRIBUTE_NAME.test(name)) faults.push(`${name}: expected an attribute name of a-z and 0-9`);
+    if (/^(delayMs|delay_ms|notBefore)$/.test(name)) faults.push(`${name}: ${DELAY_HINT}`);
+    else if (!ATTRIBUTE_NAME.test(name)) faults.push(`${name}: expected an attribute name of a-z and 0-9`);
     else if (TRACE_ATTRIBUTES.has(name)) {
       if (typeof value !== 'string') faults.push(`${name}: expected a string, found ${describe(value)}`);
     } else if (!isExtensionValue(value)) {

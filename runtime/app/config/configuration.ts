@@ -177,10 +177,23 @@ export interface Configuration
       Readonly<Record<string, Partial<TopicSchemaConfig> & Pick<TopicSchemaConfig, 'schema'>>>
     > {}
 
+/** The configuration of `defineApp`. An entry with the name of one of its handlers needs no `topic` and no `use`. */
+export interface AppConfiguration
+  extends Omit<Configuration, 'pipelines'>,
+    Key<Sectioned, 'pipelines', readonly AppPipeline[]> {}
+
+interface AppPipeline
+  extends Omit<PipelineSettings, 'topic' | 'handler'>,
+    Key<Pipeline, 'topic', string>,
+    Key<Pipeline, 'handler', PipelineSettings['handler'] | Omit<HandlerSettings, 'use'>> {}
+
 /**
  * Returns the configuration unchanged, so that your editor knows its type. Use `export default defineConfig({ … })` in
  * `threadkeeper.config.js` or `.ts`.
  */
-export function defineConfig(config: Configuration): Configuration {
+export function defineConfig(config: Configuration): Configuration;
+/** The same for the configuration of an app. */
+export function defineConfig(config: AppConfiguration): AppConfiguration;
+export function defineConfig(config: AppConfiguration): AppConfiguration {
   return config;
 }

@@ -12,6 +12,7 @@ import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../../events/to
 import { wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { Observable } from '../../kit/rxjs.ts';
+import type { AppConfiguration } from '../config/configuration.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
 import { Operations } from '../operations/runtime-operations.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
@@ -30,7 +31,9 @@ const FRAMEWORK_COMMAND =
  * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM stops it gracefully.
  * @throws TypeError for a handler that is neither a plugin nor a file. Other errors come from the first call.
  */
-export function defineApp(options: AppOptions = {}): App {
+export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?: AppConfiguration } = {}): App {
+  // The handlers complete the configuration before it is checked.
+  const options = given as AppOptions;
   const { handlers = [] } = options;
   const isHandler = (one: unknown): boolean =>
     isPlugin(one) || typeof one === 'string' || typeof propertiesOf(one).href === 'string';

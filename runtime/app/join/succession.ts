@@ -233,7 +233,7 @@ export class Succession {
       if (start.pipelines !== false) {
         await checkPropagators(loaded, this.link, signal);
         await checkAgainstOwner(loaded, this.link, signal);
-        await checkSchemas(loaded, this.link, signal);
+        await checkSchemas(loaded, this.link, signal, this.log);
       }
       await this.#checkBackup(signal);
       return true;
@@ -272,7 +272,7 @@ export class Succession {
 
   async #warmUp(): Promise<void> {
     if (!this.#isWarm) {
-      if (this.start.start.pipelines !== false) await checkPlugins(this.start.loaded);
+      if (this.start.start.pipelines !== false) await checkPlugins(this.start.loaded, this.log);
       await loadOwnerCode();
       this.#isWarm = true;
     }

@@ -10,8 +10,9 @@ import { checkPipelines } from '../../events/pipeline/config/check-pipelines.ts'
 import { startPoolsEarly } from '../../events/pipeline/handler/handler-pool.ts';
 import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
 import { schemasOf } from '../../events/pipeline/schemas/schemas.ts';
-import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import { pipelineSeams } from '../../events/shared/seams.ts';
 import type { Znodes } from '../../events/shared/znodes.ts';
+import type { Log } from '../../kit/logger.ts';
 import { type Comparison, wantedBy } from '../catalog/comparison.ts';
 import { partitionProblems } from '../catalog/partition-counts.ts';
 import type { LoadedConfig } from '../config/load.ts';
@@ -22,8 +23,8 @@ import { type HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 const HANDLER_THREADS_MAX = 4;
 
 /** Loads the plugins, but creates no step and runs no hook. @throws ConfigError, PluginError */
-export async function checkPlugins({ config, directory, file }: LoadedConfig): Promise<void> {
-  const [origin, seams] = [file ?? 'configuration', SYSTEM_SEAMS];
+export async function checkPlugins({ config, directory, file }: LoadedConfig, log: Log): Promise<void> {
+  const [origin, seams] = [file ?? 'configuration', pipelineSeams(log)];
   await readSecurity(config.ensemble);
   await checkPipelines({ config, loader: mainThreadLoader(directory, seams), origin, directory, seams });
   await schemasOf({ schemas: config.schemas, directory, origin, services: null });
@@ -71,8 +72,13 @@ export async function checkPropagators({ config, file }: LoadedConfig, link: Htt
 }
 
 /** Compares the schemas with their registries, and registers none. @throws ConfigError, RuntimeConnectionError */
-export async function checkSchemas({ config, directory, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
-  const services = { znodes: ownerZnodes(link, signal), seams: SYSTEM_SEAMS, closing: signal };
+export async function checkSchemas(
+  { config, directory, file }: LoadedConfig,
+  link: HttpLink,
+  signal: AbortSignal,
+  log: Log,
+) {
+  const services = { znodes: ownerZnodes(link, signal), seams: pipelineSeams(log), closing: signal };
   const origin = file ?? 'configuration';
   await schemasOf({ schemas: config.schemas, directory, origin, services, registers: false }).catch(skipIfTooLarge);
 }

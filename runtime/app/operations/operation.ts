@@ -21,7 +21,7 @@ type Params<Shape extends Fields, Values = ValuesOf<Shape>> = Partial<Values> & 
 };
 
 export interface Operation<Input, Result> {
-  /** They check what comes from other processes. Calls in this process skip them, so `run` checks its own limits. */
+  /** They check what comes from other processes. A call in this process runs even if they refuse it, so `run` checks its own limits. */
   readonly params: Fields;
   readonly access: 'read' | 'change';
   /**

@@ -138,7 +138,8 @@ export abstract class Operations {
    * await topology.advance(1000);
    * topology.events('shipped'); // → []
    */
-  async cancel(pipeline: string, { key, id }: CancelSelection): Promise<number> {
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    const { key, id } = { ...selection };
     checkSelection({ key, id });
     return await this.perform('cancel', { pipeline, key, id });
   }
@@ -245,7 +246,8 @@ export abstract class Operations {
    * await idle.countStates('chats', { by: 'status' }); // → { open: 1 }
    * await idle.close();
    */
-  async countStates(pipeline: string, { by, prefix, ...others }: CountOptions): Promise<Record<string, number>> {
+  async countStates(pipeline: string, options: CountOptions): Promise<Record<string, number>> {
+    const { by, prefix, ...others } = { ...options };
     if ('where' in others && others.where !== undefined)
       throw new TypeError(
         'countStates cannot filter with where: count what states lists, or combine the labels into one',

@@ -38,7 +38,7 @@ export interface TestEnsembleOptions extends Partial<EnsembleConfig> {
    * Default: real time, which `TestEnsemble.clock` can advance.
    */
   readonly clock?: VirtualClock;
-  /** Receives messages about replica failures. Default: no logging. */
+  /** Receives the log lines of the replicas. Default: no logging. */
   readonly log?: Log;
 }
 

@@ -29,10 +29,10 @@ import type { PipelinesStatus } from '../../events/pipeline/status/pipeline-stat
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
+import { LocalCalls } from '../operations/local-calls.ts';
 import type { OperationHost } from '../operations/operation.ts';
 import { Operations } from '../operations/runtime-operations.ts';
 import {
-  FEEDS,
   type FeedName,
   type ItemOf,
   OPERATIONS,
@@ -182,6 +182,7 @@ export class TestTopology extends Operations {
   readonly znodes: MapZnodes;
   /** The last 10,000 lines that pipelines and plugins have logged. */
   readonly lines: readonly string[];
+  readonly #localCalls = new LocalCalls((text) => this.#parts.record.log.warn(text));
   readonly #parts: TopologyParts;
   readonly #host: OperationHost;
   /** When the last `play` began. */
@@ -371,18 +372,18 @@ export class TestTopology extends Operations {
 
   /** @internal */
   protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
-    const { access, run } = OPERATIONS[name];
-    if (access === 'read') return await run(params, this.#host);
+    const run = () => this.#localCalls.perform(name, params, this.#host);
+    if (OPERATIONS[name].access === 'read') return await run();
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../../events/pipeline/maintenance/erase.ts');
-    const result = await this.#advanceUntilSettled(Promise.resolve(run(params, this.#host)));
+    const result = await this.#advanceUntilSettled(run());
     await this.clock.advance(0);
     return result;
   }
 
   /** @internal */
   protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
-    return FEEDS[name].run(params, this.#host);
+    return this.#localCalls.observe(name, params, this.#host);
   }
 
   async #advanceUntilSettled<Value>(promise: Promise<Value>): Promise<Value> {

@@ -62,7 +62,9 @@ function awaitNextBegin(inbox: ThreadInbox): void {
     }
     inbox.hold();
     setLogFormat(message.data.settings.logFormat);
-    const log = createLog(`replica ${message.data.id}`);
+    const source = `replica ${message.data.id}`;
+    const forward: Log = (level, text, stack) => post({ type: 'log', line: { level, source, text, stack } });
+    const log = message.data.settings.forwardsLog ? forward : createLog(source);
     const fail = failWith(log);
     run(message.data, { log, fail, inbox }).catch(fail);
   });

@@ -13,7 +13,7 @@ import type { PeerId } from '../../../core/kit/ids.ts';
 import type { ControlLink } from '../../kit/bus/control.ts';
 import { makeLinkPorts } from '../../kit/bus/link-ports.ts';
 import { Switchboard } from '../../kit/bus/switchboard.ts';
-import { describeError } from '../../kit/logger.ts';
+import { describeError, forwardLog } from '../../kit/logger.ts';
 import type { RuntimeReport } from '../admin/metrics/runtime-report.ts';
 import { HistoryLostError } from '../storage/errors.ts';
 import type { MemoryHistory } from '../storage/memory-storage.ts';
@@ -281,6 +281,7 @@ export class Supervisor {
   }
 
   #onMessage(slot: ReplicaSlot, worker: ReplicaWorker, message: ReplicaMessage): void {
+    if (message.type === 'log') return forwardLog(this.#options.log, message.line);
     if (message.type === 'reportWanted') return worker.send({ type: 'report', report: this.#report() });
     if (message.type === 'linkWanted') return this.#connect(slot.id, message.peer);
     if (message.type === 'started') this.#onStarted(slot, message.thread);

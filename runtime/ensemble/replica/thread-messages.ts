@@ -9,6 +9,7 @@ import type { RoleReport } from '../../../core/ensemble/zab/effects.ts';
 import type { PeerId, SessionId } from '../../../core/kit/ids.ts';
 import type { Zxid } from '../../../core/kit/zxid.ts';
 import type { PlainError } from '../../kit/bus/plain-error.ts';
+import type { LogLine } from '../../kit/logger.ts';
 import type { RuntimeReport } from '../admin/metrics/runtime-report.ts';
 import type { AuthSettings } from '../security/auth-policy.ts';
 import type { TlsSettings } from '../security/tls-settings.ts';
@@ -29,6 +30,8 @@ export interface ReplicaSettings extends Omit<EnsembleConfig, 'servers'> {
   readonly tls: TlsSettings | null;
   /** Set by tests that freeze the clock for sessions and znodes. Default: real time. */
   readonly held?: HeldTime | null;
+  /** Sends its lines to the supervisor's log. Default: it writes them to the console. */
+  readonly forwardsLog?: boolean;
 }
 
 /** A replica's HTTP ports for operators and monitoring. 0 picks a free port, and null disables it. */
@@ -112,6 +115,7 @@ export type FromReplicaThread =
       readonly adminPort: number | null;
       readonly metricsPort: number | null;
     }
+  | { readonly type: 'log'; readonly line: LogLine }
   /** The metrics need a `report`. */
   | { readonly type: 'reportWanted' }
   | { readonly type: 'role'; readonly role: RoleReport; readonly reason: string }

@@ -30,7 +30,7 @@ import type { ExternalTopic, GeneratorInstances } from '../../../core/hooks/step
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import { type CheckedConfig, checkPipelines } from './config/check-pipelines.ts';
-import type { Config } from './config/pipeline-config.ts';
+import type { Config, RunningConfig } from './config/pipeline-config.ts';
 import { type GeneratorLease, runsHere } from './config/sharing.ts';
 import type { RedriveOptions, RedriveReport } from './dead-letters/redrive.ts';
 import type { ReleaseMode } from './executor/executor.ts';
@@ -110,8 +110,8 @@ export class Pipelines {
   }
 
   /** The running configuration of the pipelines. */
-  get config(): Config {
-    return this.#running.config;
+  get config(): RunningConfig {
+    return this.#running.config as RunningConfig;
   }
 
   /**

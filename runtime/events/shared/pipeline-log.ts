@@ -9,7 +9,7 @@ import type { FailureCause } from '../../../core/events/contracts.ts';
 import { failureOf } from '../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import type { PluginError } from '../../../core/kit/errors.ts';
-import { type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
+import { forwardLog, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
 
 type Write = (line: LogLine) => void;
 
@@ -36,6 +36,10 @@ export const consoleLog: PluginLog = new NamedLog((line) => {
   if (line.level === 'info' && logFormat() === 'text') console.log(line.text);
   else writeLog(line, line.level === 'info' ? 'log' : 'error');
 }, []);
+
+export function hostLog(log: Log): PluginLog {
+  return new NamedLog((line) => forwardLog(log, line), []);
+}
 
 /** Logs the failures of plugins' hooks, with the stack of the original error. */
 export function logPluginErrors(log: PluginLog): (error: PluginError) => void {

@@ -3,8 +3,8 @@
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import type { Clock, PluginLog } from '../../../core/hooks/steps.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
-import type { Log } from '../../kit/logger.ts';
-import { consoleLog } from './pipeline-log.ts';
+import { isHostLog, type Log } from '../../kit/logger.ts';
+import { consoleLog, hostLog } from './pipeline-log.ts';
 
 export interface Seams {
   readonly clock: Clock;
@@ -53,4 +53,9 @@ export const SYSTEM_SEAMS: Seams = Object.freeze({ clock: systemClock, random: M
 /** The system's clock and randomness, with the runtime's log. */
 export function seamsWith(log: Log): Seams {
   return { ...SYSTEM_SEAMS, log: { info: (text) => log('info', text), warn: (text) => log('warn', text) } };
+}
+
+/** For pipelines, which write to the console unless the program has passed its own log. */
+export function pipelineSeams(log: Log): Seams {
+  return isHostLog(log) ? { ...SYSTEM_SEAMS, log: hostLog(log) } : SYSTEM_SEAMS;
 }

@@ -4,7 +4,7 @@
  * A definition's wrong value is left out with a warning. It is no error, because earlier releases ran such handlers.
  */
 
-import { isPlain } from '../../../../core/events/plan/differences.ts';
+import { isPlain, isSame } from '../../../../core/events/plan/differences.ts';
 import type { HandlingLimits, Limits } from '../../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../../core/events/scheduling/poison.ts';
 import type { HandlerDefaults } from '../../../../core/hooks/handler-defaults.ts';
@@ -66,7 +66,12 @@ export function withDefaults(
     );
     values = { ...values, limits, priorities: false };
   }
-  return { config: { ...config, ...definableSettings(values) }, warnings };
+  // A program may reload a copy of the running configuration with other values.
+  const loaded = Object.entries({ limiter: undefined, ...definableSettings(config[WRITTEN] ?? {}) });
+  const edited = Object.entries(config).filter(([name, now]) =>
+    loaded.some(([one, was]) => one === name && !isSame(was, now)),
+  );
+  return { config: { ...config, ...definableSettings(values), ...Object.fromEntries(edited) }, warnings };
 }
 
 function ignored(key: string, why: string): string {

@@ -25,7 +25,7 @@ import {
   type ValuesOf,
   written,
 } from '../../../../core/kit/fields.ts';
-import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { EnsembleConfig, ServerConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import type { TopicSchemaConfig } from '../schemas/schema-settings.ts';
 import { handlerUse, type StepConfig, step, stepUse } from './inline-plugin.ts';
 
@@ -188,6 +188,17 @@ export interface Config {
   readonly topics: Readonly<Record<string, TopicConfig>>;
   readonly pipelines: readonly PipelineConfig[];
   readonly schemas: Readonly<Record<string, TopicSchemaConfig>>;
+}
+
+interface ClientPort {
+  /** `null` if you have turned the port off, as `defineApp` does. */
+  readonly clientPort: number;
+}
+
+/** What programs get. Those that were written before a `clientPort` could be `null` must still compile. */
+export interface RunningConfig extends Config {
+  readonly ensemble: Omit<EnsembleConfig, 'servers'> &
+    ClientPort & { readonly servers: readonly (ServerConfig & ClientPort)[] };
 }
 
 export type { StepConfig };

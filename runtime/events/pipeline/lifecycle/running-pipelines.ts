@@ -21,6 +21,7 @@ import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { Requests, type RunningEvents } from '../requests/requests.ts';
 import type { Topic } from '../topics/topic.ts';
 import { Topics } from '../topics/topics.ts';
+import { attributeHints } from './attribute-hints.ts';
 import { type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import { openOwnTopic } from './open-topics.ts';
@@ -97,6 +98,7 @@ export class RunningPipelines {
     const topics = new Topics({ run, clock: seams.clock });
     const limiters = new Limiters(seams, this.closing.signal);
     limiters.configure(config.limiters);
+    const hint = attributeHints(() => this.checked.pipelines, seams.log);
     this.services = {
       directory,
       storeDirectory: options.storeDirectory ?? null,
@@ -109,7 +111,10 @@ export class RunningPipelines {
       hooks: loader.hooks,
       seams,
       openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.services),
-      onPublished: options.onPublished ?? (() => {}),
+      onPublished: (topic, events) => {
+        hint(topic, events);
+        options.onPublished?.(topic, events);
+      },
       topics,
       requests: new Requests({
         pipelines: () => this.checked.pipelines,

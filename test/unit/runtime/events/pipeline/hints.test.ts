@@ -1,5 +1,5 @@
 import { start } from 'threadkeeper';
-import type { CloudEvent } from 'threadkeeper/plugin';
+import { type CloudEvent, defineHandler } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from 'threadkeeper/testing';
 import { formatStatus } from '../../../../../runtime/app/cli/status.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -76,6 +76,35 @@ t('status counts the duplicates that a handler emits too, and a topic without a 
   } finally {
     await runtime.close();
   }
+});
+
+const linesWith = (text: RegExp): number => topology.lines.filter((line) => text.test(line)).length;
+
+t('a delay, and a priority without priorities, get one hint each', async () => {
+  const pipelines = [true, false].map((priorities) => {
+    const name = priorities ? 'ranked' : 'plain';
+    return { name, topic: name, handler: { use: () => {}, priorities } };
+  });
+  topology = await testTopology({ propagator: 'log', pipelines });
+  await topology.publish('ranked', { type: 'job', priority: 1 });
+  for (const delay of [5, 6]) await topology.publish('plain', { type: 'job', priority: 1, delay });
+  assert.equal([/ranked has/, /plain has a priority/, /delay.*set notbefore/].map(linesWith), [0, 1, 1]);
+  await assert.rejects(topology.publish('plain', { type: 'job', delayMs: 5 }), /delayMs: .*set notbefore/);
+});
+
+t('a wrong argument of a local call is named: in its error, or once in the log if the call works', async () => {
+  const handler = defineHandler({ name: 'a', state: true, create: () => ({ handle: () => ({ state: 1 }) }) });
+  topology = await testTopology({ propagator: 'log', pipelines: [{ name: 'a', topic: 'a', handler }] });
+  await topology.publish('a', { type: 'job', partitionkey: '42' });
+  const call = (method: string, ...args: unknown[]) => Reflect.get(topology, method).apply(topology, args);
+  assert.equal([await call('stateOf', 'a', '42'), linesWith(/wrong argument/)], [1, 0]);
+  assert.equal([await call('stateOf', 'a', 42), await call('stateOf', 'a', 43)], [1, undefined]);
+  assert.is(await call('stateOf', 'a', 42n), 1);
+  await call('redrive', 'a', { key: '42' });
+  assert.equal([/stateOf .* argument key: .*found 4/, /redrive .* argument key/].map(linesWith), [1, 1]);
+  await assert.rejects(call('stateOf', handler, '42'), /wrong argument pipeline: expected a non-empty string/);
+  await assert.rejects(call('cancel', 'a'), /expected the key/);
+  await assert.rejects(call('countStates', 'a'), /wrong argument by/);
 });
 
 t.run();
