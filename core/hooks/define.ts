@@ -6,6 +6,7 @@
  * effects.
  */
 
+import { nearestName } from '../kit/nearest-name.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
@@ -32,7 +33,6 @@ import {
   type TypedResult,
   withTopic,
 } from './typed-handler.ts';
-import { warnOfUnknownOptions } from './unknown-options.ts';
 
 /** A plugin: a name, and a function that taps hooks. */
 export interface Plugin {
@@ -299,6 +299,30 @@ function pluginOf(
 ): Plugin {
   const plugin: Plugin = { name: definition.name, apply: ({ hooks }) => tap(hooks) };
   return warnOfUnknownOptions(plugin, definition, ['name', 'options', ...known]);
+}
+
+/**
+ * For your own `define…` function: returns a plugin that warns, when it is loaded, of each property of the definition that is not
+ * in `known`, with the nearest name.
+ */
+export function warnOfUnknownOptions(plugin: Plugin, definition: object, known: readonly string[]): Plugin {
+  const unknown = Object.entries(definition).filter(([name, value]) => value !== undefined && !known.includes(name));
+  if (unknown.length === 0) return plugin;
+  return {
+    ...plugin,
+    apply(host) {
+      for (const [name] of host.thread === 'main' ? unknown : [])
+        host.log.warn(`the definition of ${plugin.name} has the unknown option ${name}: ${hintFor(name, known)}`);
+      plugin.apply(host);
+    },
+  };
+}
+
+function hintFor(name: string, known: readonly string[]): string {
+  const isAttempts = /^(max)?(attempts|retries)$/i.test(name) && known.includes('retry');
+  const near = isAttempts ? 'retry: { attempts }' : nearestName(name, known);
+  if (near !== null) return `did you mean ${near}?`;
+  return `it takes ${known.join(', ')}. Other settings belong in the pipeline's configuration`;
 }
 
 function noWatch(): never {

@@ -126,6 +126,7 @@ export {
   type PluginExport,
   type PluginHost,
   type PropagatorDefinition,
+  warnOfUnknownOptions,
 } from './define.ts';
 export type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 export type { HandlerDefaults } from './handler-defaults.ts';
@@ -208,4 +209,3 @@ export type {
   WatchedZnode,
 } from './tree-access.ts';
 export type { HandlingOf, TypedHandler, TypedResult } from './typed-handler.ts';
-export { warnOfUnknownOptions } from './unknown-options.ts';
