@@ -49,6 +49,7 @@ import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
 import { restoreOf, storeDirectoryOf } from './data-directories.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
+import { type ClaimResponse, hasStoredPipelines, standInConfig } from './join/stand-in.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
 import type { TopicPlaces } from './move/topic-places.ts';
@@ -103,7 +104,7 @@ export interface RunningPorts {
 const BEGIN_GRACE_MS = 5000;
 
 /** Startup options that also apply to configuration files loaded later. */
-interface StartContext {
+export interface StartContext {
   /** Set it to false to run only the ensemble. Default true. */
   readonly pipelines?: boolean;
   readonly flags?: Readonly<Record<string, unknown>>;
@@ -111,6 +112,8 @@ interface StartContext {
   readonly cwd: string;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
   readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
+  /** Makes it a stand-in (join/stand-in.ts). Called when a guest with pipelines wants the data directory. */
+  readonly onClaim?: (() => void) | undefined;
   /** Waits until the ensemble can be used. Default: no wait. */
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;
 }
@@ -157,6 +160,10 @@ export class Runtime extends Operations {
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
+  #onClaim: StartContext['onClaim'];
+  #hasWorkersData = false;
+  /** Set by `windDown`. */
+  #hasReaders: (() => boolean) | null = null;
 
   /** @internal Use `start`. */
   constructor({ ensemble, connect, connectString, observe, inMemory, log, page, trusted, backup }: RuntimeParts) {
@@ -295,7 +302,12 @@ export class Runtime extends Operations {
     const writing = writeEvents(topic, events);
     const written = writing instanceof Promise ? await writing : writing;
     if (this.#pipelines?.hasTopic(name) === true) return await this.#pipelines.publish(name, written);
-    await (await this.eventLog()).publish(name, written);
+    const eventLog = await this.eventLog();
+    await eventLog.publish(name, written).catch(async (error: unknown) => {
+      if (!(error instanceof RangeError) || !this.awaitsWorker || (await eventLog.findTopic(name)) !== null)
+        throw error;
+      throw new RangeError(`there is no topic ${name}, and no worker runs: start it, or declare the topic in "topics"`);
+    });
     this.#warnOfJson(name, written);
   }
 
@@ -456,6 +468,31 @@ export class Runtime extends Operations {
     this.#backup?.handOver(hasGuests);
   }
 
+  /** @internal Whether it is a stand-in in a data directory, where calls for pipelines wait for a worker. */
+  get awaitsWorker(): boolean {
+    const isShared = this.hasEventLog && this.#keepsBacklog;
+    return isShared && this.#onClaim !== undefined && this.#pipelines?.config.pipelines.length === 0;
+  }
+
+  /** @internal Whether it is a stand-in, and pipelines have run here before. */
+  get hasWorkersData(): boolean {
+    return this.#hasWorkersData;
+  }
+
+  /** @internal A guest with pipelines wants the data directory. */
+  claim(): ClaimResponse {
+    if (this.pipelines.config.pipelines.length > 0) return 'has-pipelines';
+    this.#onClaim?.();
+    return this.#onClaim === undefined ? 'keeps' : 'hands-over';
+  }
+
+  /** @internal See lifecycle/wind-down.ts. An ensemble in memory would lose its backlog, so it continues. */
+  windDown(hasReaders: () => boolean): void {
+    if (!this.#keepsBacklog) return;
+    this.#hasReaders = hasReaders;
+    this.#pipelines?.windDown(hasReaders);
+  }
+
   /** @internal Used by `threadkeeper events move`. @throws RangeError before the start */
   get places(): TopicPlaces {
     if (this.#places === null) throw new RangeError('the runtime has not started yet');
@@ -529,9 +566,13 @@ export class Runtime extends Operations {
       this.#backup.begin(() => this.momentKeeper());
     }
     const znodes = clientZnodes(() => this.#clientForCommits());
+    this.#onClaim = begin.onClaim;
+    this.#hasWorkersData =
+      begin.onClaim !== undefined && (await hasStoredPipelines(znodes, this.#log, this.#ending.signal));
+    const wantsPipelines = begin.pipelines !== false && !this.#hasWorkersData;
     // Before `ready`: after it, clients may use up the file descriptors.
-    const live = begin.pipelines === false ? null : await import('./live-config/live-config.ts');
-    const pipelines = await this.#startPipelines(loaded, begin, znodes);
+    const live = wantsPipelines ? await import('./live-config/live-config.ts') : null;
+    const pipelines = await this.#startPipelines(loaded, { ...begin, pipelines: wantsPipelines }, znodes);
     if (live === null) return;
     const { flags = {}, env, cwd } = begin;
     const processes = this.#processes;
@@ -568,8 +609,9 @@ export class Runtime extends Operations {
       // `close` needs this module; loading it then could fail for lack of file descriptors.
       import('../kit/bus/control.ts'),
     ]);
-    const config = wantsPipelines ? whole : { ...whole, propagator: null, topics: {}, pipelines: [] };
     if (!wantsPipelines) this.#otherPipelines = whole.pipelines;
+    const idle = this.#onClaim ? standInConfig(whole) : { ...whole, propagator: null, topics: {}, pipelines: [] };
+    const config = wantsPipelines ? whole : idle;
     const eventLog: EventLogAccess = {
       topic: async (name, ...asked) => {
         const log = await this.eventLog();
@@ -674,6 +716,7 @@ export class Runtime extends Operations {
 
   #showPipelines(pipelines: Pipelines): void {
     this.#pipelines = pipelines;
+    if (this.#hasReaders !== null) pipelines.windDown(this.#hasReaders);
     this.#ensemble.describePipelines(() => {
       const eventLog = this.#openLog?.report();
       return {

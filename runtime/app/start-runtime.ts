@@ -21,7 +21,7 @@ import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from './
 import { followProblems } from './config/pipelines.ts';
 import { openControlSocket } from './control-socket.ts';
 import { startEnsemble } from './ensemble.ts';
-import type { Connect, RunningPorts, Runtime } from './runtime.ts';
+import type { Connect, RunningPorts, Runtime, StartContext } from './runtime.ts';
 
 /** The options of `start`. */
 export interface StartOptions {
@@ -126,7 +126,7 @@ export async function openLoaded(
 
 interface RuntimeOpenOptions {
   readonly loaded: LoadedConfig;
-  readonly start: StartOptions & Required<Pick<StartOptions, 'env' | 'cwd'>>;
+  readonly start: StartOptions & Required<Pick<StartOptions, 'env' | 'cwd'>> & Pick<StartContext, 'onClaim'>;
   readonly log: Log;
 }
 
@@ -148,7 +148,7 @@ async function openHere({
   const address = port === null ? { dataDir, folder: projectOf(start.cwd) } : { port, host: servers[0]?.host ?? '' };
   const page = await startRequests(address, loaded.config.ensemble, log);
   try {
-    if (loaded.adjust === undefined && !loaded.config.ensemble.inMemory)
+    if (loaded.adjust === undefined && start.onClaim === undefined && !loaded.config.ensemble.inMemory)
       (await import('./define-app/handler-list.ts')).unlistHandlers(dataDir);
     const { znodes, plugins, topics, pipelines } = loaded.config;
     const flow = start.pipelines === false ? [] : [...pipelines, ...Object.keys(topics)];

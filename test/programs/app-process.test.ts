@@ -68,6 +68,71 @@ t('SIGTERM finishes the handler, and then ends the process unless it has a liste
   assert.equal([await again.ended, again.stdout], [null, '2\nreplied\n']);
 });
 
+t(
+  'beside a listener of the host, the backlog waits, calls are served, and the process ends without a stop',
+  async () => {
+    const host = run(`import { once } from 'node:events';
+    import { createServer } from 'node:http';
+    import { defineWorkflow } from '${import.meta.resolve('threadkeeper/workflow')}';
+    const signalled = once(process, 'SIGTERM');
+    const child = defineWorkflow({ name: 'child', startOn: 'job', run: (_, { step }) => step('work', () => 'done') });
+    const parent = defineWorkflow({ name: 'parent', startOn: 'job', run: (_, { call }) => call('child', 'child', job) });
+    const app = defineApp({ handlers: [counter('backlog', () => signalled), counter('jobs'), parent, child] });
+    await app.publish('backlog', [job, job, job]);
+    while ((await app.statusOf('backlog')).running === 0);
+    const server = createServer(async (_, response) => {
+      process.kill(process.pid, 'SIGTERM');
+      await signalled;
+      server.close();
+      while ((await app.statusOf('backlog')).handled === 0);
+      const { handled, running } = await app.statusOf('backlog');
+      const reply = await app.request('parent', job);
+      await app.publish('jobs', job);
+      await new Promise((resolve) => {
+        const states = app.stateOf$('jobs', 'ada').subscribe((state) => state && resolve(states.unsubscribe()));
+      });
+      response.setHeader('connection', 'close').end(JSON.stringify([handled, running, reply]));
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    console.log(await (await fetch('http://127.0.0.1:' + server.address().port)).text());`);
+    assert.equal([await host.ended, host.stdout], [0, '[1,0,"done"]\n'], host.stderr);
+  },
+);
+
+t('a call that comes after the idle runtime has stopped is served too', async () => {
+  const host = run(`const app = defineApp({ handlers: [counter('jobs')] });
+    await app.request('jobs', job);
+    app.events('jobs').subscribe();
+    process.on('SIGTERM', () => {}).once('beforeExit', async () => {
+      await app.request('jobs', job);
+      console.log(await app.stateOf('jobs', 'ada'), await app.stop());
+    });
+    process.kill(process.pid, 'SIGTERM');`);
+  assert.equal([await host.ended, host.stdout], [0, '2 true\n'], host.stderr);
+});
+
+t('a thread that has ended holds no lock, for the next thread or for another process', async () => {
+  const host = run(`import { execFileSync } from 'node:child_process';
+    import { once } from 'node:events';
+    import { isMainThread, parentPort, Worker } from 'node:worker_threads';
+    import { start } from '${import.meta.resolve('threadkeeper')}';
+    if (isMainThread && process.argv[2] === undefined) {
+      for (const _ of [1, 2]) {
+        const worker = new Worker(import.meta.filename);
+        await once(worker, 'message');
+        await start({ flags: { replicas: 1, clientPort: 0 } }).catch(({ name }) => console.log(name));
+        await worker.terminate();
+      }
+      execFileSync(process.execPath, [import.meta.filename, 'last'], { stdio: 'inherit' });
+    } else {
+      const app = defineApp({ handlers: [counter('jobs')] });
+      await app.request('jobs', job);
+      if (isMainThread) console.log(await app.stateOf('jobs', 'ada'), await app.stop());
+      else parentPort.postMessage('up');
+    }`);
+  assert.equal([await host.ended, host.stdout], [0, `${'DirectoryInUseError\n'.repeat(2)}3 true\n`], host.stderr);
+});
+
 t('commands find the app from its folder, and a reload of the rc file keeps its handlers', async () => {
   const rc = (concurrency: number) => JSON.stringify({ pipelines: [{ name: 'jobs', handler: { concurrency } }] });
   writeFileSync(join(cwd, '.threadkeeperrc.json'), rc(2));

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type App, type AppOptions, defineApp, NonRetryableError, start } from 'threadkeeper';
 import { defineHandler, defineTopic, fields, number } from 'threadkeeper/plugin';
+import { isolateApps, testTopology } from 'threadkeeper/testing';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
@@ -240,6 +241,113 @@ t("during a framework's build, start does nothing and a call says what to change
     await assert.rejects(app.stateOf('visits', 'ada'), /does not run during a build/);
   });
   assert.not.ok(existsSync(join(cwd, 'data')));
+});
+
+const named = (name: string) => defineHandler({ name, create: () => ({ handle: () => ({ reply: name }) }) });
+
+t('in production, the second app of a directory is refused, whichever was defined first', async () => {
+  await withVariable('NODE_ENV', 'production', async () => {
+    const older = define({ handlers: [named('reports')] });
+    const app = define({ handlers: [named('mails')] });
+    await app.start();
+    for (const other of [older, define({ handlers: [named('reports')] })]) {
+      await assert.rejects(other.publish('reports', VISIT), /called twice.*pass all handlers to one defineApp/);
+      await other.stop();
+    }
+    assert.is(await app.request('mails', VISIT), 'mails');
+    await app.stop();
+    await app.start();
+    assert.is(await define({}).request('mails', VISIT), 'mails');
+  });
+});
+
+t('a reload names each pipeline that it removes, and an app without handlers removes none', async () => {
+  const config = { strict: false };
+  await define({ config, handlers: ['mails', 'reports', 'kept'].map(named) }).start();
+  assert.is(await define({ config }).request('mails', VISIT), 'mails');
+  await define({ config, handlers: [named('kept')] }).start();
+  assert.equal(lines.join('\n').match(/\w+(?= is removed, because a later defineApp)/g), ['mails', 'reports']);
+});
+
+t('without pipelines it stores events, and its reads wait until handlers come', async () => {
+  writeRc({ pipelines: [{ name: 'visits', handler: { concurrency: 3 } }] });
+  const early = define({ handlers: [visits('never')], pipelines: false });
+  await early.publish('visits', VISIT);
+  const worker = define({ handlers: [visits('one')] });
+  assert.is(await worker.request('visits', VISIT), 'one 2');
+  await worker.stop();
+  const web = define({});
+  await web.publish('visits', VISIT);
+  await assert.rejects(web.publish('visist', VISIT), /no topic visist, and no worker runs/);
+  const reply = web.request('visits', VISIT);
+  assert.is((await web.status()).leftBehind, undefined);
+  await worker.start();
+  assert.is(await reply, 'one 4');
+  assert.not.match(lines.join('\n'), 'forget');
+});
+
+t("a request's timeout and signal count during the start, and it is then never sent", async () => {
+  const [release, caller] = [new AbortController(), new AbortController()];
+  const listeners = process.listenerCount('SIGTERM');
+  const app = define({ handlers: [visits('one')], signals: false, onReady: () => untilAborted(release.signal) });
+  const aborted = app.request('visits', VISIT, { signal: caller.signal });
+  await assert.rejects(app.request('visits', VISIT, { timeoutMs: 20 }), /did not start within 20 ms/);
+  caller.abort(new Error('left'));
+  await assert.rejects(aborted, /left/);
+  release.abort();
+  assert.is(await app.request('visits', VISIT), 'one 1');
+  assert.is(process.listenerCount('SIGTERM'), listeners);
+});
+
+t('a step can call its app during a stop', async () => {
+  let isRunning = false;
+  let reply: unknown;
+  const visit = async (): Promise<void> => {
+    isRunning = true;
+    await eventually(async () => (await app.statusOf('order')).state === 'draining');
+    await app.publish('visits', VISIT);
+    reply = await app.request('visits', VISIT);
+  };
+  const order = defineWorkflow({ name: 'order', startOn: 'visit', run: (_, { step }) => step('visit', visit) });
+  const app = define({ handlers: [visits('one'), order] });
+  await app.publish('order', VISIT);
+  await eventually(() => isRunning);
+  assert.equal([await app.stop(), reply], [true, 'one 2']);
+});
+
+t('a test that joins another owner is warned, and isolateApps gives it empty apps of its own', async () => {
+  const pipelines = [{ name: 'visits', topic: 'visits', handler: visits('owner') }];
+  const ensemble = { clientPort: 0, replicas: 1 };
+  opened.push(await start({ cwd, config: { ensemble, propagator: 'log', pipelines }, log() {} }));
+  const app = define({ handlers: [visits('test')] });
+  await withVariable('VITEST', 'true', () => app.start());
+  assert.match(lines.join('\n'), /this test has joined .*isolateApps/);
+  // Both are incomplete, so a start that used them would fail.
+  writeRc({ ensemble: { backup: {} }, propagator: { use: 'kafka', options: { brokers: 7 } } });
+  for (let file = 0; file < 2; file++) {
+    const cleanUp = isolateApps();
+    assert.is(await app.request('visits', VISIT).finally(cleanUp), 'test 1');
+    await assert.rejects(app.request('visits', VISIT), /the app has stopped/);
+  }
+});
+
+t('testTopology takes the handlers of an app, with durable topics and the options of their entries', async () => {
+  const pipelines = [{ name: 'visits', handler: { concurrency: 7 } }];
+  const topology = await testTopology({ handlers: [visits('one')], pipelines });
+  opened.push(topology);
+  assert.is(await topology.request('visits', VISIT), 'one 1');
+  assert.equal([topology.status().pipelines[0]?.slots, topology.status().topics[0]?.guarantee], [7, 'at-least-once']);
+});
+
+t('a stream that cannot be read ends with an error event, and the page works behind a body parser', async () => {
+  const app = define({ handlers: [visits('one')] });
+  assert.match(await app.streamResponse('typo', 'ada', new Request('http://localhost/')).text(), 'event: error\n');
+  const body = '{"pipeline":"visits","key":"ada"}';
+  const headers = { 'content-type': 'application/json', 'content-length': String(body.length) };
+  const consumed = () => new Request('http://localhost/api/runtime.stateOf', { method: 'POST', headers });
+  const page = app.page({ base: '/', authorize: () => true });
+  assert.is((await page(Object.assign(consumed(), { text: async () => body }))).status, 200);
+  assert.match(await (await page(consumed())).text(), 'body parser');
 });
 
 t.run();

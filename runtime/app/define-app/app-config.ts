@@ -48,7 +48,9 @@ export function adjustFor(handlers: readonly AppHandler[], plain: LoadedConfig):
   return (content) => {
     const { strict = true, propagator = 'log', ensemble = {}, pipelines = [], ...others } = propertiesOf(content);
     if (!isRecord(content) || !isRecord(ensemble) || !Array.isArray(pipelines)) return content;
-    const all = withHandlers(pipelines, handlers).map(withIdleThreads);
+    // A process without handlers may share its rc file with the worker.
+    const isProducer = handlers.length === 0 && pipelines.every(isOnlyOptions);
+    const all = isProducer ? [] : withHandlers(pipelines, handlers).map(withIdleThreads);
     return {
       ...others,
       strict,
@@ -57,6 +59,15 @@ export function adjustFor(handlers: readonly AppHandler[], plain: LoadedConfig):
       pipelines: all,
     };
   };
+}
+
+/** Whether the entry is incomplete without the handler of its name. */
+function isOnlyOptions(entry: unknown): boolean {
+  const { name, topic, handler } = propertiesOf(entry);
+  if (typeof name !== 'string') return false;
+  return handler === undefined
+    ? topic === undefined
+    : isRecord(handler) && !isPlugin(handler) && handler.use === undefined;
 }
 
 function missingIn(given: Readonly<Record<string, unknown>>, defaults: object): object {
@@ -75,7 +86,7 @@ function ensembleDefaults({ config: { ensemble }, origins }: LoadedConfig): obje
 }
 
 /** An entry with a handler's name gives that pipeline its options. Entries keep their index, which error messages name. */
-function withHandlers(entries: readonly unknown[], handlers: readonly AppHandler[]): readonly unknown[] {
+export function withHandlers(entries: readonly unknown[], handlers: readonly AppHandler[]): readonly unknown[] {
   const all = [...entries];
   for (const { name, topic: own, use } of handlers) {
     const at = entries.findIndex((entry, index) => propertiesOf(entry).name === name && all[index] === entry);

@@ -20,6 +20,7 @@ import type { AppPageOptions } from '../page/mounted-page.ts';
 import type { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import { type AppHost, type AppOptions, apps, type Definition } from './definition.ts';
+import { requestAfterStart } from './start-wait.ts';
 
 const FRAMEWORK_COMMAND =
   /[\\/](?:\.bin|node_modules)[\\/](?:next|vite|astro|nitro|nitropack|nuxt|nuxi|@nuxt)(?:[\\/]|$)/;
@@ -53,6 +54,7 @@ export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?
 export class App extends Operations {
   readonly #definition: Definition;
   #host: Promise<AppHost> | null = null;
+  #testFolder: string | undefined;
 
   /** @internal Use `defineApp`. */
   constructor(definition: Definition) {
@@ -78,7 +80,7 @@ export class App extends Operations {
    */
   async stop(): Promise<boolean> {
     if (this.#host === null && apps().byDataDir.size === 0) return true;
-    return await this.#withHost((host) => host.stop());
+    return await this.#withHost((host) => host.stop(this.#definition));
   }
 
   /** The same as `stop`. */
@@ -118,7 +120,7 @@ export class App extends Operations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
-    return this.#with((runtime) => runtime.request(topic, event, options));
+    return requestAfterStart(options, (started) => this.#with((runtime) => runtime.request(topic, event, started())));
   }
 
   /** Like `Runtime.events`. Subscribing starts the app. */
@@ -172,6 +174,9 @@ export class App extends Operations {
 
   #withHost<Result>(act: (host: AppHost) => Result): Promise<Awaited<Result>> {
     return inEmptyContext(async (): Promise<Awaited<Result>> => {
+      // After its test, it keeps the stopped host: a late call must not reach the real data.
+      const { testFolder = this.#testFolder } = apps();
+      if (testFolder !== this.#testFolder) [this.#host, this.#testFolder] = [null, testFolder];
       this.#host ??= this.#findHost();
       return await act(await this.#host);
     });

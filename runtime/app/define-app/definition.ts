@@ -11,6 +11,8 @@ export interface AppOptions extends JoinOptions {
    * pipeline with its name, on its topic or else on a topic of its name. Default: only the pipelines of the rc file.
    */
   readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+  /** Set it to false if the app should listen to no signal. Then call `stop` yourself. Default true. */
+  readonly signals?: boolean | undefined;
 }
 
 export interface Definition {
@@ -28,12 +30,15 @@ export interface AppHost {
   runtimeFor(definition: Definition): Promise<RemoteRuntime>;
   /** The same, also after a stop. */
   start(definition: Definition): Promise<unknown>;
-  stop(): Promise<boolean>;
+  /** Does nothing for a definition that was refused. */
+  stop(definition?: Definition): Promise<boolean>;
 }
 
 interface Apps {
   evaluations: number;
-  readonly byDataDir: Map<string, AppHost>;
+  byDataDir: Map<string, AppHost>;
+  /** Set by `isolateApps`: where these apps keep their data instead. */
+  testFolder?: string | undefined;
 }
 
 const APPS = Symbol.for('threadkeeper.apps');

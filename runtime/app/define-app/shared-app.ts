@@ -4,42 +4,62 @@
  * A later evaluation is a hot reload or a second bundle, and its handlers cannot show which: bundles differ for the same code, and
  * an edited import leaves a handler's text as it was. So the source files decide whether running work may be interrupted:
  *
+ *     it has no pipelines           ──▶ it only makes calls
  *     same pipelines, in production ──▶ nothing changes
+ *     others, in production         ──▶ it is refused, unless it only adds some
  *     no handler is running         ──▶ a reload takes the new handlers
  *     a source file was edited      ──▶ the runtime stops, and starts with them
  *     otherwise                     ──▶ the reload waits until no handler is running
  */
 
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { getEnvironmentData, setEnvironmentData, threadId } from 'node:worker_threads';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
+import { monotonicMs } from '../../kit/clock.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
 import { kindOfFile } from '../config/kind-of-file.ts';
 import { inspectConfig } from '../config/load.ts';
 import { JoinFolder } from '../join/join-folder.ts';
 import { JoinedRuntime } from '../join/joined-runtime.ts';
-import { linkToOwner, type Start, Succession } from '../join/succession.ts';
+import { hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport } from '../start-runtime.ts';
 import { type AppHandler, adjustFor, readHandler } from './app-config.ts';
 import { type AppHost, apps, type Definition } from './definition.ts';
-import { listHandlers } from './handler-list.ts';
+import { isOfApp, listHandlers } from './handler-list.ts';
+import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
+import { compareApps, isProduction, missingIn, outlineOf } from './second-app.ts';
+import { Shutdown } from './shutdown.ts';
 import { onSigterm } from './sigterm.ts';
 import { hasEditsSince } from './source-edits.ts';
 
+const ONE_APP = 'pass all handlers to one defineApp, or give each app its own ensemble.dataDir';
 const IDLE_POLL_MS = 20;
 /** How long the first calls of a new evaluation wait for running handlers, so that they get its code. */
 const IDLE_WAIT_MS = 500;
 /** How long a stop waits for a start, whose calls it would fail. A start may wait forever, for a frozen owner or a backup. */
 const START_WAIT_MS = 10_000;
+/**
+ * How long an idle runtime stays during a shutdown. It stays longer if a new start would find less: its data is in memory, or another
+ * machine may take its backup. The same goes once a late call has shown that the host is still at work.
+ */
+const LINGER_MS = { short: 1000, long: 5000 };
 
 interface LoadedApp extends Start {
   readonly definition: Definition;
   readonly handlers: readonly AppHandler[];
+}
+
+interface Place {
+  /** As configured. It names the app. */
+  readonly dataDir: string;
+  /** Where the data is instead, after `isolateApps`. */
+  readonly testDir: string | null;
 }
 
 /** From a start to its stop. */
@@ -47,13 +67,17 @@ interface Membership {
   readonly joined: JoinedRuntime;
   readonly succession: Succession;
   inForce: LoadedApp;
+  /** Each resolves once its definition, or a later one, applies. */
+  readonly updates: WeakMap<Definition, Promise<void>>;
 }
 
 /** Reads the configuration, and opens nothing. @throws ConfigError for an unreadable file */
 export async function hostOf(definition: Definition): Promise<AppHost> {
   const { dataDir } = (await inspectConfig(loadOptionsOf(definition.options))).loaded.config.ensemble;
-  const { byDataDir } = apps();
-  const host = byDataDir.get(dataDir) ?? parentsApp(dataDir, definition) ?? new SharedApp(definition);
+  const { byDataDir, testFolder } = apps();
+  const testDir = testFolder === undefined ? null : join(testFolder, String(byDataDir.size));
+  const host =
+    byDataDir.get(dataDir) ?? parentsApp(dataDir, definition) ?? new SharedApp(definition, { dataDir, testDir });
   byDataDir.set(dataDir, host);
   return host;
 }
@@ -73,19 +97,26 @@ function parentsApp(dataDir: string, { options }: Definition): AppHost | null {
 }
 
 class SharedApp implements AppHost {
+  readonly #place: Place;
   readonly #changes = new SerialQueue();
+  readonly #refused = new WeakSet<Definition>();
+  /** The newest definition whose handlers should run. */
   #latest: Definition;
   #membership: Promise<Membership> | null = null;
-  /** Resolves once the latest definition applies. Null: its next call sees to that. */
-  #updated: Promise<Membership> | null = null;
   #abandon = new AbortController();
-  #offSigterm = (): void => {};
+  #offSigterm: (() => void) | null = null;
+  /** From a SIGTERM to which the host listens too, until `stop`. */
+  #shutdown: Shutdown | null = null;
+  /** What the last stop of an idle runtime has returned, during a shutdown. */
+  #rested: boolean | null = null;
+  #calledMs = 0;
   #stopping: Promise<boolean> | null = null;
   /** The evaluations up to this number don't start a stopped app by a call. */
   #lastStopped = 0;
   #stops = 0;
 
-  constructor(definition: Definition) {
+  constructor(definition: Definition, place: Place) {
+    this.#place = place;
     this.#latest = definition;
   }
 
@@ -101,26 +132,29 @@ class SharedApp implements AppHost {
       // Running handlers may still call.
       return (await this.#membership).joined;
     }
-    if (definition.number > this.#latest.number) [this.#latest, this.#updated] = [definition, null];
+    this.#calledMs = monotonicMs();
     if (this.#membership === null) {
+      if (this.#shutdown === null && (isProduction() || definition.number > this.#latest.number))
+        this.#latest = definition;
       this.#membership = this.#join(this.#latest);
-      this.#updated = this.#membership;
     }
-    // The caller may be an old handler that the update waits for.
-    if (definition !== this.#latest) return (await this.#membership).joined;
-    this.#updated ??= this.#membership.then((membership) => this.#update(membership, definition));
-    return (await this.#updated).joined;
+    const membership = await this.#membership;
+    // Only for its own: the caller may be an old handler that a later update waits for.
+    if (!membership.updates.has(definition)) membership.updates.set(definition, this.#update(membership, definition));
+    await membership.updates.get(definition);
+    return membership.joined;
   }
 
   async start(definition: Definition): Promise<RemoteRuntime> {
     const [stopping, stops] = [this.#stopping, this.#stops];
     if (stopping !== null) await stopping.catch(() => {}); // its caller has the error
     // A stop that came meanwhile wins.
-    if (this.#stops === stops) [this.#stopping, this.#lastStopped] = [null, 0];
+    if (this.#stops === stops && stopping !== null) [this.#stopping, this.#lastStopped] = [null, 0];
     return await this.runtimeFor(definition);
   }
 
-  stop(): Promise<boolean> {
+  stop(definition?: Definition): Promise<boolean> {
+    if (definition !== undefined && this.#refused.has(definition)) return Promise.resolve(true);
     this.#lastStopped = Math.max(this.#lastStopped, apps().evaluations);
     this.#stops += 1;
     this.#stopping ??= this.#stop();
@@ -134,52 +168,122 @@ class SharedApp implements AppHost {
     const membership = await this.#membership?.catch(() => null);
     clearTimeout(timer);
     try {
-      return (await this.#changes.run(() => membership?.joined.stop())) ?? true;
+      return ((await this.#changes.run(() => membership?.joined.stop())) ?? true) && this.#rested !== false;
     } finally {
+      [this.#shutdown, this.#rested] = [null, null];
       this.#leave();
     }
   }
 
   #leave(): void {
     this.#membership = null;
-    this.#offSigterm();
+    if (this.#shutdown !== null) return;
+    this.#offSigterm?.();
+    this.#offSigterm = null;
   }
 
   async #join(definition: Definition): Promise<Membership> {
-    const { signal, connectTimeoutMs, log = createLog('runtime') } = definition.options;
+    const { signal, signals, connectTimeoutMs, log = createLog('runtime') } = definition.options;
+    const shutdown = this.#shutdown;
     this.#abandon = new AbortController();
-    this.#offSigterm = onSigterm(async () => {
-      // A server that shuts down may still load a route.
-      this.#lastStopped = Number.POSITIVE_INFINITY;
-      await this.stop().catch((error: unknown) => log('error', `the stop has failed: ${messageOf(error)}`));
-    });
+    this.#refused.delete(definition);
+    if (signals !== false) this.#offSigterm ??= this.#listen(log);
     try {
-      const inForce = await loadApp(definition);
+      const inForce = await loadApp(definition, this.#place);
       const succession = new Succession(inForce, null, connectTimeoutMs);
       const place = { joinedAt: succession.dataDir, thread: threadId };
-      setEnvironmentData(`threadkeeper.app ${inForce.loaded.config.ensemble.dataDir}`, place);
-      const joined = await withAnySignal([signal, this.#abandon.signal], (until) =>
-        JoinedRuntime.join(succession, until),
-      );
-      return { joined, succession, inForce };
+      setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
+      const joined = new JoinedRuntime(succession);
+      const membership = { joined, succession, inForce, updates: new WeakMap([[definition, Promise.resolve()]]) };
+      if (shutdown !== null) {
+        logLateCall(membership);
+        void this.#windDown(membership, shutdown);
+      }
+      await withAnySignal([signal, this.#abandon.signal], (until) => joined.join(until));
+      if (joined.owned === null) warnIfTest(succession);
+      return membership;
     } catch (error) {
       this.#leave();
       throw error;
     }
   }
 
-  async #update(membership: Membership, definition: Definition): Promise<Membership> {
-    const { inForce, joined, succession } = membership;
+  #listen(log: Log): () => void {
+    // A server that shuts down may still load a route.
+    const stayStopped = (): void => {
+      this.#lastStopped = Number.POSITIVE_INFINITY;
+    };
+    return onSigterm({
+      windDown: () => {
+        stayStopped();
+        if (this.#shutdown !== null || !this.isRunning) return;
+        const shutdown = new Shutdown();
+        this.#shutdown = shutdown;
+        log('info', 'SIGTERM: the backlog waits, and calls are served until app.stop()');
+        this.#membership?.then((membership) => this.#windDown(membership, shutdown)).catch(() => {}); // the start has failed
+      },
+      stop: async () => {
+        stayStopped();
+        await this.stop().catch((error: unknown) => log('error', `the stop has failed: ${messageOf(error)}`));
+      },
+    });
+  }
+
+  /** Runs until the membership ends. Never rejects. */
+  async #windDown(membership: Membership, shutdown: Shutdown): Promise<void> {
+    const { joined, succession, inForce } = membership;
+    const isCostly = isVolatile(inForce) || inForce.loaded.config.ensemble.backup !== null;
+    joined.windDown(() => shutdown.hasReaders(joined));
+    await this.#membership?.catch(() => {}); // its callers have the error
+    for (let idleSinceMs = monotonicMs(); this.isRunning && !succession.leaving.aborted; await pause(IDLE_POLL_MS)) {
+      if (shutdown.hasRequests()) idleSinceMs = monotonicMs();
+      const lingerMs = isCostly || this.#rested !== null ? LINGER_MS.long : LINGER_MS.short;
+      if (monotonicMs() - idleSinceMs < lingerMs || shutdown.hasCallers(joined)) continue;
+      await this.#changes
+        .run(() => this.#rest(membership, shutdown))
+        .catch((error: unknown) => succession.log('error', `the stop has failed: ${messageOf(error)}`));
+      idleSinceMs = monotonicMs();
+    }
+  }
+
+  async #rest(membership: Membership, shutdown: Shutdown): Promise<void> {
+    const { joined } = membership;
+    const wasOwner = joined.owned !== null;
+    if (wasOwner) this.#rested = await joined.rest();
+    // A call that has just got the runtime is pending after this.
+    const beforeMs = monotonicMs();
+    await pause(IDLE_POLL_MS);
+    if (!this.isRunning) return;
+    if (this.#calledMs < beforeMs && !shutdown.hasCallers(joined)) {
+      this.#leave();
+      await joined.stop();
+    } else if (wasOwner) {
+      logLateCall(membership);
+      joined.rejoin();
+    }
+  }
+
+  async #update(membership: Membership, definition: Definition): Promise<void> {
+    const { joined, succession, updates } = membership;
     const fail = (error: unknown): never => {
-      if (this.#latest === definition) this.#updated = null;
+      updates.delete(definition);
       succession.log('error', `cannot take the new handlers: ${messageOf(error)}`);
       throw error;
     };
-    const next = await loadApp(definition).catch(fail);
+    const next = await loadApp(definition, this.#place).catch(fail);
+    const { inForce } = membership;
+    const { takesOver, lost } = compareApps(next, inForce, this.#latest);
+    if (lost.length > 0 && isProduction()) {
+      const refusal = `defineApp was called twice for data directory ${succession.dataDir}, and ${lost.join(', ')} would not run: ${ONE_APP}`;
+      this.#refused.add(definition);
+      succession.log('error', refusal);
+      throw new Error(refusal);
+    }
+    if (!takesOver) return logLost(lost, succession.log);
+    this.#latest = definition;
     const isAlike = outlineOf(next) === outlineOf(inForce);
-    if (isAlike && process.env.NODE_ENV === 'production') return membership;
     const isEdited = !isAlike || (await hasEditsSince(next.loaded, inForce.definition.evaluatedMs));
-    if (isEdited && joined.owned === null)
+    if (isEdited && hasPipelines(inForce) && joined.owned === null)
       succession.log(
         'warn',
         `another process owns ${succession.dataDir} and runs its own handlers: stop it to run the edited ones`,
@@ -187,22 +291,22 @@ class SharedApp implements AppHost {
     const isWaiting = !isEdited && isBusy(joined);
     const taking = this.#take(membership, next, isEdited ? 'interrupt' : 'wait').catch(fail);
     await (isWaiting ? Promise.race([taking, pause(IDLE_WAIT_MS)]) : taking);
-    return membership;
   }
 
   async #take(membership: Membership, next: LoadedApp, ifBusy: 'interrupt' | 'wait'): Promise<void> {
     const { joined, succession } = membership;
-    const isWanted = (): boolean =>
-      this.isRunning && !succession.leaving.aborted && next.definition.number > membership.inForce.definition.number;
-    while (ifBusy === 'wait' && isWanted() && isBusy(joined)) {
-      if (next.definition !== this.#latest) return;
-      await pause(IDLE_POLL_MS);
-    }
+    const isWanted = (): boolean => this.isRunning && !succession.leaving.aborted && next.definition === this.#latest;
+    while (ifBusy === 'wait' && isWanted() && isBusy(joined)) await pause(IDLE_POLL_MS);
     await this.#changes.run(async () => {
       if (!isWanted()) return;
       succession.start = next;
-      if (ifBusy === 'interrupt' && isBusy(joined)) await this.#restart(joined, succession.log);
+      const { inForce } = membership;
+      // A stand-in has no configuration to reload.
+      const isStandIn =
+        !hasPipelines(inForce) && (joined.owned?.hasWorkersData !== false || inForce.start.pipelines === false);
+      if (isStandIn || (ifBusy === 'interrupt' && isBusy(joined))) await this.#restart(joined, succession.log);
       else await joined.owned?.liveConfig.applyLoaded(next.loaded);
+      logLost(missingIn(next, inForce), succession.log);
       membership.inForce = next;
       if (joined.owned !== null) tellCommands(next);
     });
@@ -220,9 +324,10 @@ class SharedApp implements AppHost {
 }
 
 /** @throws ConfigError, PluginError */
-async function loadApp(definition: Definition): Promise<LoadedApp> {
-  const { options } = definition;
-  const { loaded: plain } = await inspectConfig(loadOptionsOf(options));
+async function loadApp(definition: Definition, { testDir }: Place): Promise<LoadedApp> {
+  const options = testDir === null ? definition.options : isolatedOptions(definition.options, testDir);
+  const isolate = (content: unknown): unknown => (testDir === null ? content : isolatedContent(content));
+  const { loaded: plain } = await inspectConfig({ ...loadOptionsOf(options), adjust: isolate });
   if (plain.file !== null && kindOfFile(plain.file) === 'zoo.cfg')
     throw new TypeError(`defineApp needs an rc file or none, and ${plain.file} is a zoo.cfg`);
   const handlers = await Promise.all((options.handlers ?? []).map((one) => readHandler(one, plain.directory)));
@@ -230,13 +335,21 @@ async function loadApp(definition: Definition): Promise<LoadedApp> {
     tellCommands(app);
     return options.onReady?.(ready);
   };
-  const app = { ...(await loadForStart({ ...options, onReady }, adjustFor(handlers, plain))), definition, handlers };
+  const adjust = adjustFor(handlers, plain);
+  const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
+  const app = { ...start, definition, handlers };
   return app;
 }
 
-/** A full disk must not fail the start. */
-function tellCommands({ loaded, handlers, start: { log = createLog('runtime') } }: LoadedApp): void {
+/** A full disk must not fail the start. A process without pipelines leaves its worker's list alone. */
+function tellCommands(app: LoadedApp): void {
+  const {
+    loaded,
+    handlers,
+    start: { log = createLog('runtime') },
+  } = app;
   const { dataDir, inMemory, connect } = loaded.config.ensemble;
+  if (!hasPipelines(app) && isOfApp(dataDir)) return;
   try {
     if (!inMemory && connect === null) listHandlers(dataDir, handlers);
   } catch (error) {
@@ -244,8 +357,19 @@ function tellCommands({ loaded, handlers, start: { log = createLog('runtime') } 
   }
 }
 
-function outlineOf({ loaded }: LoadedApp): string {
-  return JSON.stringify(loaded.config.pipelines.map(({ name, topic }) => [name, topic]));
+function isVolatile({ loaded: { config } }: LoadedApp): boolean {
+  return config.ensemble.inMemory || config.pipelines.some(({ propagator }) => propagator.use === 'memory');
+}
+
+function logLateCall({ succession: { log }, inForce }: Membership): void {
+  const text = 'a call has come late in the shutdown, so the app starts again';
+  if (isVolatile(inForce)) log('warn', `${text}, without what it had in memory: to keep that, set signals: false`);
+  else log('info', text);
+}
+
+function logLost(pipelines: readonly string[], log: Log): void {
+  for (const name of pipelines)
+    log('warn', `pipeline ${name} is removed, because a later defineApp does not have it. To keep it, ${ONE_APP}`);
 }
 
 function isBusy({ owned }: JoinedRuntime): boolean {

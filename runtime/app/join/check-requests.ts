@@ -8,6 +8,7 @@ import { znodeBytes } from '../requests/znode-requests.ts';
 import type { Runtime } from '../runtime.ts';
 
 export const CHECK_REQUESTS: AdminRequestGroup<Runtime> = {
+  'join.claim': answered('change', {}, (_, { host }) => host.claim()),
   'join.ports': answered('read', {}, (_, { host }) => portsOf(host)),
   'join.znode': answered('read', { path: text() }, async ({ path }, { host }) =>
     (await znodeBytes(host, path)).toString(),

@@ -2,7 +2,7 @@
  * The folder in a data directory through which its processes find each other. Only their user can open it.
  *
  *     .join/owner                  the owner's socket, with the HTTP API
- *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them
+ *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them, and 0 comes last
  *     .join/threadkeeper.lock.<n>  held during a takeover, and while a guest checks new ports
  *
  * The kernel accepts connections for a frozen process, and refuses them for a dead one, in any container. So a socket shows
@@ -26,9 +26,16 @@ const IS_WINDOWS = process.platform === 'win32';
 /** The system cuts the path of a socket after about 104 bytes, and a guest's name takes 22. */
 const FOLDER_BYTES_MAX = 80;
 
+/** `last`: a guest that takes over only if no other does. */
+export type Rank = 'newest' | 'last';
+
+/** The place between the two ranks. */
+export const BEFORE_THE_LAST = { name: `${GUEST}0000000001` };
+
 /** A guest's place in the queue. */
 export interface Ticket {
   readonly name: string;
+  readonly rank: Rank;
   /** Idempotent. */
   close(): void;
 }
@@ -57,17 +64,17 @@ export class JoinFolder {
     return this.#socketOf('owner');
   }
 
-  /** Joins the queue as its newest guest. */
-  async takeTicket(): Promise<Ticket> {
-    const name = `${GUEST}${(sharedNs() / 1000n).toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex')}`;
+  async takeTicket(rank: Rank = 'newest'): Promise<Ticket> {
+    const time = rank === 'last' ? 0n : sharedNs() / 1000n;
+    const name = `${GUEST}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex')}`;
     const server = net.createServer((socket) => socket.destroy());
     await listen(server, { path: this.#socketOf(name), exclusive: true });
     if (IS_WINDOWS) fs.writeFileSync(join(this.path, name), '');
-    return { name, close: () => void server.close() };
+    return { name, rank, close: () => void server.close() };
   }
 
   /** Counts the living guests that are newer than this one, or all of them. Removes the sockets of dead ones. */
-  async countGuests(after: Ticket | null = null): Promise<number> {
+  async countGuests(after: Pick<Ticket, 'name'> | null = null): Promise<number> {
     const names = fs.readdirSync(this.path).filter((name) => name.startsWith(GUEST) && name > (after?.name ?? ''));
     const living = names.map(async (name) => {
       const connection = await connectTo(this.#socketOf(name));

@@ -16,5 +16,5 @@ export async function joinRuntime(options: JoinOptions = {}): Promise<JoinedRunt
     import('./joined-runtime.ts'),
     import('./succession.ts'),
   ]);
-  return await JoinedRuntime.join(await Succession.enter(options, null), options.signal);
+  return await new JoinedRuntime(await Succession.enter(options, null)).join(options.signal);
 }

@@ -5,53 +5,64 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
-import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
+import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { BehaviorSubject, Observable } from '../../kit/rxjs.ts';
+import type { EventsOptions } from '../observers/typed-events.ts';
 import { withFormerName } from '../operations/former-names.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { Runtime } from '../runtime.ts';
-import type { Succession } from './succession.ts';
+import { hasPipelines, type Succession } from './succession.ts';
 
 /** The pause after a failed takeover, during which other guests get their turn. */
 const BACKOFF = { delayMs: 1000, maxDelayMs: 30_000 };
 /** How long a stop waits for this process's calls: first while it may still be the owner, then for the next owner. */
 const CALLS_MS = { before: 1000, after: 10_000 };
 const POLL_MS = 5;
+/** A stand-in that has handed over leaves the directory alone for this long. */
+const HANDOVER_MS = 1000;
 
 /** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';
 
 /** What `joinRuntime` returns: the methods of `connectRuntime`, with `role$` and `stop`. */
 export class JoinedRuntime extends RemoteRuntime {
-  /** Emits the current role, and `owner` after a takeover. Completes after `stop`, and never errors. */
+  /** Emits the current role, and each change. Completes after `stop`, and never errors. */
   readonly role$: Observable<Role>;
+  /** @internal The subscriptions, and when a key's state was last read: a shutdown serves their callers. Times are elapsed ones. */
+  readonly feeds = new Set<{ readonly name: FeedName | 'events'; readonly openedMs: number }>();
+  /** @internal */
+  stateReadMs = Number.NEGATIVE_INFINITY;
   readonly #role = new BehaviorSubject<Role>('guest');
   readonly #succession: Succession;
   #runtime: Runtime | null = null;
+  #isSteppingDown = false;
   #succeeding: Promise<void> = Promise.resolve();
   #stopping: Promise<boolean> | null = null;
+  /** Set by `windDown`. */
+  #hasReaders: (() => boolean) | null = null;
 
   /** @internal Use `joinRuntime`. */
-  static async join(succession: Succession, signal?: AbortSignal): Promise<JoinedRuntime> {
-    const joined = new JoinedRuntime(succession);
-    try {
-      await raceAbort(joined.#untilJoined(), signal);
-      return joined;
-    } catch (error) {
-      await joined.stop();
-      throw error;
-    }
-  }
-
-  private constructor(succession: Succession) {
+  constructor(succession: Succession) {
     super(succession.link, succession.log);
     this.#succession = succession;
     this.role$ = this.#role.asObservable();
+    succession.onClaim = () => this.#handOver();
+  }
+
+  /** @internal Resolves once it is the owner or a guest. A failure stops it. */
+  async join(signal?: AbortSignal): Promise<this> {
+    try {
+      await raceAbort(this.#untilJoined(), signal);
+      return this;
+    } catch (error) {
+      await this.stop();
+      throw error;
+    }
   }
 
   /**
@@ -78,15 +89,21 @@ export class JoinedRuntime extends RemoteRuntime {
     return this.#byEitherName(options, (named) => super.request(topic, event, named));
   }
 
+  /** Like `RemoteRuntime.events`. */
+  override events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    return this.#counted('events', super.events(topic, options));
+  }
+
   /** @internal */
   override perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    if (name === 'stateOf') this.stateReadMs = monotonicMs();
     return this.#byEitherName(params, (named) => super.perform(name, named));
   }
 
   /** @internal */
   override observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
     return new Observable((subscriber) =>
-      super.observe(name, params).subscribe({
+      this.#counted(name, super.observe(name, params)).subscribe({
         next: (item) => subscriber.next(item),
         complete: () => subscriber.complete(),
         error: (error: unknown) => {
@@ -96,6 +113,15 @@ export class JoinedRuntime extends RemoteRuntime {
         },
       }),
     );
+  }
+
+  #counted<Item>(name: FeedName | 'events', source: Observable<Item>): Observable<Item> {
+    return new Observable((subscriber) => {
+      const feed = { name, openedMs: monotonicMs() };
+      this.feeds.add(feed);
+      subscriber.add(() => this.feeds.delete(feed));
+      return source.subscribe(subscriber);
+    });
   }
 
   async #byEitherName<Params, Result>(params: Params, call: (params: Params) => Promise<Result>): Promise<Result> {
@@ -108,18 +134,54 @@ export class JoinedRuntime extends RemoteRuntime {
     }
   }
 
-  /** @internal The runtime, while this process is the owner. */
+  /** @internal The runtime, while this process is the owner and is not stepping down. */
   get owned(): Runtime | null {
-    return this.#role.value === 'owner' ? this.#runtime : null;
+    return this.#role.value === 'owner' && !this.#isSteppingDown ? this.#runtime : null;
   }
 
   /** @internal Stops the owner's runtime, and takes over again. Calls and observables continue, as at any handover. */
   async restart(): Promise<void> {
-    await this.#succession.queueAgain();
-    await this.#runtime?.stop();
-    this.#runtime = null;
-    this.#role.next('guest');
+    if (this.owned === null) return this.#succession.reconsider();
+    await this.#stepDown(this.#succession.queueAgain());
     await this.#untilJoined();
+  }
+
+  /** @internal The process is shutting down. See lifecycle/wind-down.ts. */
+  windDown(hasReaders: () => boolean): void {
+    this.#hasReaders = hasReaders;
+    this.#succession.giveWay();
+    this.#runtime?.windDown(hasReaders);
+  }
+
+  /** @internal Stops the owner's runtime. Calls wait for `rejoin`, or for another owner. @returns what `stop` does */
+  rest(): Promise<boolean> {
+    return this.#stepDown(this.closeConsumers());
+  }
+
+  /** @internal */
+  rejoin(): void {
+    this.#succeeding = this.#succeed(null);
+  }
+
+  #handOver(): void {
+    const { log, dataDir, leaving } = this.#succession;
+    if (this.owned === null || leaving.aborted) return;
+    log('info', `handing data directory ${dataDir} over to a process with pipelines`);
+    this.#succeeding = this.#stepDown(this.#succession.queueAgain())
+      .catch((error: unknown) => log('error', `the handover has failed: ${messageOf(error)}`))
+      .then(() => this.#succeed(null, monotonicMs() + HANDOVER_MS));
+  }
+
+  /** @param preparing  comes first. The runtime stops even if it fails */
+  async #stepDown(preparing: Promise<void>): Promise<boolean> {
+    this.#isSteppingDown = true;
+    try {
+      await Promise.allSettled([preparing]);
+      return (await this.#runtime?.stop()) ?? true;
+    } finally {
+      [this.#runtime, this.#isSteppingDown] = [null, false];
+      this.#role.next('guest');
+    }
   }
 
   #untilJoined(): Promise<void> {
@@ -128,22 +190,27 @@ export class JoinedRuntime extends RemoteRuntime {
     });
   }
 
-  /** Runs until this process is the owner, or leaves. Rejects only before `onJoined`. */
-  async #succeed(onJoined: () => void): Promise<void> {
+  /** Runs until this process is the owner, or leaves. Rejects only before `onJoined`, which is null if it has joined. */
+  async #succeed(onJoined: (() => void) | null, firstMs = 0): Promise<void> {
     const { log, dataDir, leaving } = this.#succession;
-    let isGuest = false;
+    let isGuest = onJoined === null;
     const onGuest = (): void => {
       isGuest = true;
-      onJoined();
+      onJoined?.();
     };
-    for (let [failures, notBeforeMs] = [1, 0]; ; failures += 1) {
+    for (let [failures, notBeforeMs] = [1, firstMs]; ; failures += 1) {
       try {
         const opened = await this.#succession.takeOver(onGuest, notBeforeMs);
         if (opened === null) return;
         this.#runtime = opened.runtime;
+        if (this.#hasReaders !== null) opened.runtime.windDown(this.#hasReaders);
         await raceAbort(opened.begun, leaving);
         this.#role.next('owner');
-        return onJoined();
+        // The app may have got its handlers during this takeover.
+        if (opened.runtime.awaitsWorker && hasPipelines(this.#succession.start)) this.#handOver();
+        else if (opened.runtime.awaitsWorker && opened.runtime.hasWorkersData)
+          log('warn', `no process runs the pipelines of ${dataDir}: this one stores events until a worker joins`);
+        return onJoined?.();
       } catch (error) {
         if (!isGuest) throw error;
         if (leaving.aborted) return;

@@ -1,7 +1,7 @@
 /**
  * Decides when this process takes over a data directory that several processes have joined.
  *
- *     owner's socket accepts ──▶ wait until the connection closes
+ *     owner's socket accepts ──▶ wait until the connection closes; an owner without pipelines is asked to hand over
  *     directory is locked    ──▶ its holder is starting or stopping, or has no socket yet: ask it for one
  *     directory is free      ──▶ leave it to newer guests for a while, then start the runtime
  *
@@ -30,9 +30,10 @@ import { requireFreePorts } from '../ensemble.ts';
 import type { PipelineNames } from '../operations/former-names.ts';
 import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
-import { connectTo, JoinFolder, type Ticket } from './join-folder.ts';
+import { BEFORE_THE_LAST, connectTo, JoinFolder, type Rank, type Ticket } from './join-folder.ts';
 import { OwnCalls } from './own-calls.ts';
 import { acceptGuests } from './owner-socket.ts';
+import type { ClaimResponse } from './stand-in.ts';
 import {
   checkAgainstOwner,
   checkDirectories,
@@ -41,6 +42,7 @@ import {
   checkSchemas,
   loadOwnerCode,
   newPorts,
+  nullIfMissing,
   startHandlerThreads,
 } from './warm-up.ts';
 
@@ -58,6 +60,10 @@ export interface JoinOptions extends StartOptions {
 }
 
 export type Start = Awaited<ReturnType<typeof loadForStart>>;
+
+export function hasPipelines({ loaded, start }: Start): boolean {
+  return start.pipelines !== false && loaded.config.pipelines.length > 0;
+}
 
 export function linkToOwner(
   folder: JoinFolder,
@@ -82,6 +88,8 @@ export class Succession {
   readonly log: Log;
   /** What the next takeover runs. */
   start: Start;
+  /** Called when this process owns the directory without pipelines, and a guest has some. Without it, the process keeps it. */
+  onClaim: (() => void) | undefined;
   readonly #folder: JoinFolder;
   /** False in memory and with an external ensemble: the process is then the owner of a temporary folder. */
   readonly #isShared: boolean;
@@ -90,7 +98,11 @@ export class Succession {
   #endHandlerThreads: (() => Promise<unknown>) | null = null;
   #ticket: Ticket | null = null;
   #isWarm = false;
+  #isShuttingDown = false;
+  /** The connection that shows the owner's end. */
+  #owner: Socket | null = null;
   #isAccepted = false;
+  #hasJoined = false;
 
   /** @throws ConfigError, DataDirectoryError */
   static async enter(options: JoinOptions, threads: StandbyThreads | null): Promise<Succession> {
@@ -122,7 +134,7 @@ export class Succession {
 
   /**
    * Waits for this process's turn, and starts the runtime. After a failure, another call waits behind all other guests.
-   * @param onGuest  called once, when this process has passed its checks and an owner has answered
+   * @param onGuest  called once, when this process has passed its checks and an owner has answered that stays
    * @param notBeforeMs  an elapsed time
    * @returns null after `leave`
    * @throws the errors of `start`; DataDirectoryError if the owner's version is incompatible
@@ -142,10 +154,21 @@ export class Succession {
     }
   }
 
-  /** Makes the owner the newest guest, so that it follows itself after a stop. */
+  /** Makes the owner a guest before its stop, so that it may follow itself. */
   async queueAgain(): Promise<void> {
-    this.#isAccepted = false;
-    this.#ticket = await this.#folder.takeTicket();
+    [this.#isAccepted, this.#hasJoined] = [false, false];
+    await this.#queue();
+  }
+
+  /** Makes a guest look at its rank and its owner again, after a change of `start`. */
+  reconsider(): void {
+    this.#owner?.destroy();
+  }
+
+  /** From now on, all other guests go first. */
+  giveWay(): void {
+    this.#isShuttingDown = true;
+    this.reconsider();
   }
 
   /** This process no longer takes over, unless it has already begun to. */
@@ -175,7 +198,7 @@ export class Succession {
       const owner = await connectTo(this.#folder.ownerSocket);
       const holder = typeof owner === 'string' ? this.#holder() : null;
       if (typeof owner !== 'string') {
-        await this.#whileGuest(owner, onGuest);
+        await this.#whileGuest(owner, onGuest, notBeforeMs);
         [ownedMs, lockedMs, askedMs, hasTold] = [monotonicMs(), monotonicMs(), monotonicMs(), false];
       } else if (holder !== null || owner === 'busy') {
         await this.#warmUp();
@@ -190,7 +213,7 @@ export class Succession {
           hasTold = true;
         }
       } else if (monotonicMs() >= notBeforeMs) {
-        const ahead = await this.#folder.countGuests(this.#ticket);
+        const ahead = await this.#folder.countGuests(this.#ticket ?? (this.#rank === 'last' ? null : BEFORE_THE_LAST));
         const lock = monotonicMs() - lockedMs >= ahead * HEAD_START_MS && !signal.aborted ? this.#lockTakeover() : null;
         if (lock !== null) return lock;
       }
@@ -199,7 +222,8 @@ export class Succession {
   }
 
   /** Resolves when the owner has gone. */
-  async #whileGuest(owner: Socket, onGuest: () => void): Promise<void> {
+  async #whileGuest(owner: Socket, onGuest: () => void, notBeforeMs: number): Promise<void> {
+    this.#owner = owner;
     const gone = sharedAbort();
     const closed = once(owner.resume(), 'close')
       .catch(() => {}) // a reset
@@ -210,17 +234,49 @@ export class Succession {
       this.leaving.throwIfAborted();
       this.link.retryNow();
       await this.#warmUp();
-      if (!this.#isAccepted && (await this.#greet(gone.signal))) {
-        this.#ticket ??= await this.#folder.takeTicket();
-        this.#isAccepted = true;
-        this.leaving.throwIfAborted();
-        onGuest();
-      }
-      if (this.#isAccepted) await closed;
+      if (!this.#isAccepted && !(await this.#greet(gone.signal))) return;
+      // After a failed takeover it has no ticket, and stays behind the others.
+      if (!this.#isAccepted || this.#ticket !== null) await this.#queue();
+      this.#isAccepted = true;
+      this.leaving.throwIfAborted();
+      if (hasPipelines(this.start) && (await this.#claim(gone.signal, notBeforeMs))) return;
+      if (!this.#hasJoined) onGuest();
+      this.#hasJoined = true;
+      await closed;
     } finally {
       this.leaving.removeEventListener('abort', disconnect);
       disconnect();
     }
+  }
+
+  /** @returns false if the owner stays. Otherwise it is leaving or has not answered, and is asked again */
+  async #claim(signal: AbortSignal, notBeforeMs: number): Promise<boolean> {
+    try {
+      await pause(Math.max(0, notBeforeMs - monotonicMs()), null, { signal });
+      const response = await this.link.call<ClaimResponse>('join.claim', '{}', { signal }).catch(nullIfMissing);
+      if (response === 'keeps')
+        this.log('warn', `the owner of data directory ${this.dataDir} has no pipelines: none runs until you stop it`);
+      if (response === 'hands-over') await this.#queue();
+      return response === 'hands-over';
+    } catch (error) {
+      if (signal.aborted || error instanceof RuntimeConnectionError) return true;
+      throw error;
+    }
+  }
+
+  get #isStandIn(): boolean {
+    return this.onClaim !== undefined && !hasPipelines(this.start);
+  }
+
+  get #rank(): Rank {
+    return this.#isStandIn || this.#isShuttingDown ? 'last' : 'newest';
+  }
+
+  async #queue(): Promise<void> {
+    if (this.#ticket?.rank === this.#rank) return;
+    const ticket = await this.#folder.takeTicket(this.#rank);
+    this.#dropTicket();
+    this.#ticket = ticket;
   }
 
   /** @returns false if the owner has not answered */
@@ -230,7 +286,7 @@ export class Succession {
       const { loaded, start } = this.start;
       checkDirectories(loaded);
       await this.#checkPorts(signal);
-      if (start.pipelines !== false) {
+      if (start.pipelines !== false && !this.#isStandIn) {
         await checkPropagators(loaded, this.link, signal);
         await checkAgainstOwner(loaded, this.link, signal);
         await checkSchemas(loaded, this.link, signal, this.log);
@@ -317,8 +373,9 @@ export class Succession {
     const { loaded, start } = this.start;
     if (this.#isAccepted) this.log('info', `taking over data directory ${this.dataDir}`);
     try {
+      const onClaim = this.#isStandIn ? this.onClaim : undefined;
       // The caller's signal is for the join, which may be long over.
-      const { runtime, begun } = await openLoaded(loaded, threads, { ...start, signal: this.leaving });
+      const { runtime, begun } = await openLoaded(loaded, threads, { ...start, onClaim, signal: this.leaving });
       // Calls would otherwise wait for the next owner, and fail without the cause.
       runtime.onDeleted((cause) => this.link.close(messageOf(cause)));
       const accepting = begun.then(async () => {

@@ -91,7 +91,7 @@ function skipIfTooLarge(error: unknown): void {
 }
 
 /** The link reports the 404 for a missing znode or an unknown request as a refusal. */
-function nullIfMissing(error: unknown): null {
+export function nullIfMissing(error: unknown): null {
   if (error instanceof RuntimeConnectionError && error.code === 'REFUSED') return null;
   throw error;
 }

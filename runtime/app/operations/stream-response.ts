@@ -6,6 +6,9 @@
 
 import type { Observable, Subscription } from 'rxjs';
 import type { StreamItem } from '../../../core/events/streams/stream-reader.ts';
+import { messageOf } from '../../../core/kit/errors.ts';
+import { createLog } from '../../kit/logger.ts';
+import { isShuttingDown } from '../define-app/sigterm.ts';
 
 const BUFFER_BYTES = 256 << 10;
 /** Proxies close connections that are quiet for a minute, some for 30 s. */
@@ -26,7 +29,9 @@ export function streamResponseOf(request: Request, follow: Follow): Response {
     throw new TypeError('streamResponse needs a web Request: with node:http, pass new Request(url, { headers })');
   if (request.method === 'HEAD') return new Response(null, { headers: HEADERS });
   const strategy = new ByteLengthQueuingStrategy({ highWaterMark: BUFFER_BYTES });
-  return new Response(new ReadableStream(new EventWriter(request, follow), strategy), { headers: HEADERS });
+  // A browser would come back on the same connection, and the server could never close.
+  const headers = isShuttingDown() ? { ...HEADERS, connection: 'close' } : HEADERS;
+  return new Response(new ReadableStream(new EventWriter(request, follow), strategy), { headers });
 }
 
 class EventWriter {
@@ -62,7 +67,7 @@ class EventWriter {
     try {
       if (this.#subscription === null && this.#room > BUFFER_BYTES / 2) this.#subscribe();
     } catch (error) {
-      this.#end()?.error(error);
+      this.#fail(error);
     }
   }
 
@@ -82,9 +87,18 @@ class EventWriter {
         this.#send(`id: ${item.id}\n${item.type === 'start' ? '' : `data: ${JSON.stringify(item)}\n`}\n`);
         if (this.#room <= 0) this.#unsubscribe();
       },
-      error: (error: unknown) => this.#end()?.error(error),
+      error: (error: unknown) => this.#fail(error),
       complete: () => this.#end()?.close(),
     });
+  }
+
+  /** The status is sent already, and a body that fails ends some servers. The cause is not for the browser. */
+  #fail(error: unknown): void {
+    createLog('runtime')('warn', `streamResponse cannot read its stream: ${messageOf(error)}`);
+    this.#send(
+      `event: error\ndata: ${JSON.stringify({ error: "the stream cannot be read: see the server's log" })}\n\n`,
+    );
+    this.#end()?.close();
   }
 
   #unsubscribe(): void {

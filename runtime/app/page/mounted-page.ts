@@ -74,12 +74,15 @@ function fileAt(path: string, base: string, request: Request): Response {
 async function forward(request: Request, path: string, link: HttpLink): Promise<Response> {
   const chunks: Uint8Array[] = [];
   let length = 0;
-  for await (const chunk of request.body ?? []) {
+  // Behind a body parser, an adapter has the content only as text.
+  for await (const chunk of request.body ?? [Buffer.from(await request.text())]) {
     length += chunk.length;
     if (length > BODY_BYTES_MAX)
       return refuse({ status: 413, text: `the request has more than ${BODY_BYTES_MAX} bytes` });
     chunks.push(chunk);
   }
+  if (length === 0 && Number(request.headers.get('content-length')) > '{}'.length)
+    return refuse({ status: 500, text: 'a body parser has consumed this request: mount app.page before it' });
   const { method, signal } = request;
   const accept = request.headers.get('accept') ?? '';
   const response = await link.forward({ method, path, accept, body: Buffer.concat(chunks), signal });

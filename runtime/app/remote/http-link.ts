@@ -381,6 +381,8 @@ export class HttpLink {
 
   #unlessAway<Message>(parsed: unknown): Message {
     if (!isRecord(parsed) || parsed.isStarting !== true) return parsed as Message;
+    if (parsed.hasNoWorker === true)
+      throw new RuntimeConnectionError('UNREACHABLE', `no process runs pipelines at ${this.#origin}: start the worker`);
     const why = parsed.isStopping === true ? 'are stopping' : 'have not started yet';
     throw new RuntimeConnectionError('UNREACHABLE', `the pipelines at ${this.#origin} ${why}`);
   }

@@ -16,6 +16,8 @@ export const HEARTBEAT_MS = 5000;
 export const STARTING = { isStarting: true } as const;
 /** The response to a call that a stopping process leaves to the next one. It includes `STARTING`, which older clients know. */
 export const STOPPING = { ...STARTING, isStopping: true } as const;
+/** The response to a call that needs a pipeline, from an owner that has none. */
+export const NO_WORKER = { ...STARTING, hasNoWorker: true } as const;
 
 /** A guest of `joinRuntime` sends its protocol's number in this header. Raise it when older guests or owners would misread a call. */
 export const JOIN_HEADER = 'threadkeeper-join';

@@ -23,12 +23,15 @@ import {
   routeOf,
   STATE_CHANGE,
 } from '../operations/table.ts';
-import { type FeedPiece, failureOf, outcomeOf, STARTING, STOPPING } from '../remote/messages.ts';
+import { type FeedPiece, failureOf, NO_WORKER, outcomeOf, STARTING, STOPPING } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 import { batchesOf, withHeartbeats } from './streams.ts';
 
 type Context = AdminContext<Runtime>;
 type Params = Readonly<Record<string, unknown>>;
+
+/** They need no pipeline's name, and would miss the data of pipelines that don't run. */
+const OF_ALL_PIPELINES = ['erase', 'timeline', 'deadLetters'].map(routeOf);
 
 /** For imports of many keys. Each change succeeds or fails by itself. */
 export const BATCH_REQUESTS = {
@@ -92,16 +95,19 @@ export function takesCall({ host, isOwnCall }: Context, topic: string): boolean 
 export function onceStarted(requests: AdminRequestGroup<Runtime>): AdminRequestGroup<Runtime> {
   const entries = Object.entries(requests).map(([name, handler]) => {
     const answer: typeof handler.answer = (params, context) => {
-      if (context.host.hasStarted) return handler.answer(params, context);
+      const { hasStarted, awaitsWorker, hasWorkersData } = context.host;
+      const needsWorker = params.pipeline !== undefined || (hasWorkersData && OF_ALL_PIPELINES.includes(name));
+      if (hasStarted && !(awaitsWorker && needsWorker)) return handler.answer(params, context);
+      const away = hasStarted ? NO_WORKER : STARTING;
       return handler.type === 'value'
-        ? { type: 'value', value: Promise.resolve(STARTING) }
-        : { type: 'stream', pieces: starting() };
+        ? { type: 'value', value: Promise.resolve(away) }
+        : { type: 'stream', pieces: only(away) };
     };
     return [name, { ...handler, answer }];
   });
   return Object.fromEntries(entries);
 }
 
-async function* starting(): AsyncGenerator<typeof STARTING> {
-  yield STARTING;
+async function* only<Piece>(piece: Piece): AsyncGenerator<Piece> {
+  yield piece;
 }

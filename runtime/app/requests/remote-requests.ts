@@ -7,6 +7,7 @@ import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed
 import { derived, json, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
 import { type AdminContext, type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
+import { hasCalls } from '../../events/pipeline/lifecycle/end-pipelines.ts';
 import {
   type ConsumerOptions,
   type DeliveryOf,
@@ -22,6 +23,7 @@ import {
   type DeliveriesPiece,
   type EventsPiece,
   failureOf,
+  NO_WORKER,
   type Outcome,
   outcomeOf,
   type RepliesPiece,
@@ -64,6 +66,7 @@ const REQUESTS = {
     },
     ({ topic: name, event, record, ...options }, context) => {
       const { host, signal } = context;
+      if (host.awaitsWorker) return NO_WORKER;
       if (!takesCall(context, name)) return STOPPING;
       return outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal }));
     },
@@ -169,7 +172,7 @@ async function publishCalls({ topic: name, calls, records, firstSentMs }: Publis
 /** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */
 function takesEvents({ host: { isStopping, pipelines }, isOwnCall }: Context, name: string): boolean {
   if (!isStopping) return true;
-  const isHandling = pipelines.status().pipelines.some(({ running }) => running > 0);
+  const isHandling = pipelines.status().pipelines.some(hasCalls);
   return isHandling && (isOwnCall === true || !pipelines.isInMemory(name)) && pipelines.admits(name, 'publish');
 }
 

@@ -13,6 +13,7 @@ import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import type { Plugin } from '../../../core/hooks/define.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import {
   type EventInitOf,
@@ -29,6 +30,7 @@ import type { PipelinesStatus } from '../../events/pipeline/status/pipeline-stat
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
+import { readHandler, withHandlers } from '../define-app/app-config.ts';
 import { LocalCalls } from '../operations/local-calls.ts';
 import type { OperationHost } from '../operations/operation.ts';
 import { Operations } from '../operations/runtime-operations.ts';
@@ -55,7 +57,9 @@ import { VirtualClock } from './virtual-clock.ts';
 export interface TestTopologyOptions {
   /** As in the configuration. For a plugin next to the test file, use `new URL('./own.js', import.meta.url).href`. */
   readonly plugins?: readonly unknown[];
-  /** As in the configuration. Default `memory`. */
+  /** As for `defineApp`: each becomes a pipeline, whose options an entry of `pipelines` with its name can set. Default: none. */
+  readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+  /** As in the configuration. Default `memory`, or `log` with `handlers`. */
   readonly propagator?: unknown;
   /** As in the configuration. Default: none. */
   readonly topics?: Readonly<Record<string, unknown>> | undefined;
@@ -423,7 +427,8 @@ export class TestTopology extends Operations {
 async function readConfig(
   {
     plugins = [],
-    propagator,
+    handlers,
+    propagator = handlers && 'log',
     topics,
     pipelines = [],
     schemas = {},
@@ -440,7 +445,9 @@ async function readConfig(
     plugins,
     propagator,
     topics,
-    pipelines,
+    pipelines: handlers
+      ? withHandlers(pipelines, await Promise.all(handlers.map((one) => readHandler(one, cwd))))
+      : pipelines,
     schemas,
     limiters,
     timeline,

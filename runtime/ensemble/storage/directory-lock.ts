@@ -22,18 +22,30 @@
  * counts as dead after `STALE_AFTER_MS` without that. If it was only suspended, it notices that it lost the lock, and
  * calls `onLost`. Directories shared between machines by a network file system are not supported.
  *
- *     threadkeeper.lock.alive.<n>   empty; its modification time is the machine's clock of elapsed time
+ *     threadkeeper.lock.alive.<n>   its modification time is the machine's clock of elapsed time
  *
  * Containers of one machine share that clock, and nobody can set it. The modification time of the lock itself counts where this file
  * is missing.
+ *
+ * A worker thread can end without its process. It keeps that file open, and writes the descriptor's number into it. Node.js closes a
+ * thread's descriptors after the threads that it has started have ended, so nothing writes any more once that one is closed.
  *
  * Once the lock is held, nothing here throws: the holder continues without free descriptors or disk space.
  */
 
 import fs from 'node:fs';
+import { isMainThread, threadId } from 'node:worker_threads';
 import { machineMs } from '../../kit/clock.ts';
 import { DirectoryInUseError, lacksHardLinks, systemCodeOf } from './errors.ts';
-import { bootId, isSameProcess, livenessOf, type ProcessIdentity, thisProcess } from './process-identity.ts';
+import {
+  bootId,
+  isSameProcess,
+  type Liveness,
+  livenessOf,
+  type ProcessIdentity,
+  readOrNull,
+  thisProcess,
+} from './process-identity.ts';
 
 const PREFIX = 'threadkeeper.lock.';
 const TOUCH_EVERY_MS = 5_000;
@@ -92,7 +104,8 @@ export function hasLockFile(directory: string): boolean {
 function refuseIfHeld(directory: string, number: number, now: number): void {
   const holder = readHolder(directory, number);
   if (holder === null || holder.released) return;
-  const liveness = livenessOf(holder);
+  const ofProcess = livenessOf(holder);
+  const liveness = ofProcess === 'alive' ? livenessOfThread(holder, alivePathOf(directory, number)) : ofProcess;
   if (liveness === 'dead') return;
   if (liveness === 'alive') {
     const who = holder.pid === process.pid ? `this process (pid ${holder.pid})` : `process ${holder.pid}`;
@@ -101,6 +114,20 @@ function refuseIfHeld(directory: string, number: number, now: number): void {
   if (silenceOf(holder, { directory, number, now }) > STALE_AFTER_MS) return;
   const who = `process ${holder.pid} on ${holder.host}, or was in the last ${STALE_AFTER_MS / 1000} s`;
   throw new DirectoryInUseError(directory, holder.pid, who);
+}
+
+/** For a holder whose process is alive. Without /proc, only that process can look at its descriptors. */
+function livenessOfThread({ pid, start }: Holder, alivePath: string): Liveness {
+  const [writer, descriptor] = readOrNull(alivePath)?.split(' ') ?? [];
+  if (writer !== String(pid)) return 'alive';
+  if (pid !== process.pid && start === '') return 'unknown';
+  try {
+    const open = pid === process.pid ? fs.fstatSync(Number(descriptor)) : fs.statSync(`/proc/${pid}/fd/${descriptor}`);
+    const { dev, ino } = fs.statSync(alivePath);
+    return open.dev === dev && open.ino === ino ? 'alive' : 'dead';
+  } catch (error) {
+    return ['EBADF', 'ENOENT'].includes(systemCodeOf(error)) ? 'dead' : 'unknown';
+  }
 }
 
 /** Milliseconds since the holder has touched its lock. */
@@ -119,14 +146,17 @@ function mtimeOf(path: string): number | null {
   return fs.statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? null;
 }
 
-/** If that fails, the wall clock counts. */
-function beginToShowLife(alivePath: string): void {
+/** If that fails, the wall clock counts, and the process stands for its thread. @returns the descriptors to close at the release */
+function beginToShowLife(alivePath: string): number[] {
+  const kept: number[] = [];
   try {
-    fs.writeFileSync(alivePath, '');
+    if (!isMainThread) kept.push(fs.openSync(alivePath, 'w'));
+    fs.writeFileSync(alivePath, isMainThread ? '' : `${process.pid} ${kept[0]}`);
   } catch {
-    return;
+    return kept;
   }
   showLife(alivePath);
+  return kept;
 }
 
 function showLife(alivePath: string): void {
@@ -137,7 +167,7 @@ function showLife(alivePath: string): void {
 function hold(directory: string, number: number, me: ProcessIdentity, options: LockOptions): DirectoryLock {
   const path = pathOf(directory, number);
   const alivePath = alivePathOf(directory, number);
-  beginToShowLife(alivePath);
+  const descriptors = beginToShowLife(alivePath);
   const timer = setInterval(() => {
     if (isOvertaken(directory, number, me)) {
       clearInterval(timer);
@@ -155,6 +185,7 @@ function hold(directory: string, number: number, me: ProcessIdentity, options: L
   return {
     release() {
       clearInterval(watch);
+      for (const descriptor of descriptors.splice(0)) fs.close(descriptor, () => {});
       clearInterval(timer);
       const holder = readHolder(directory, number);
       if (holder === null || !isSameProcess(holder, me)) return;
@@ -220,7 +251,7 @@ function writeLock(directory: string, number: number, content: string, now: numb
 /** Creates the lock file with its content in one step. @returns false if the file system has no hard links */
 function linkLock(directory: string, number: number, me: ProcessIdentity, content: string): boolean {
   temporaryCount += 1;
-  const temporary = `${directory}/${PREFIX}${me.pid}-${me.start}-${temporaryCount}.tmp`;
+  const temporary = `${directory}/${PREFIX}${me.pid}-${me.start}-${threadId}-${temporaryCount}.tmp`;
   fs.writeFileSync(temporary, content);
   try {
     fs.linkSync(temporary, pathOf(directory, number));

@@ -24,7 +24,7 @@ export interface ProcessIdentity {
 }
 
 /** `unknown`: we cannot look it up, for example in another machine or container. */
-type Liveness = 'alive' | 'dead' | 'unknown';
+export type Liveness = 'alive' | 'dead' | 'unknown';
 
 let ownSince: string | undefined;
 
@@ -102,7 +102,7 @@ function respondsToSignals(pid: number): boolean {
   }
 }
 
-function readOrNull(path: string): string | null {
+export function readOrNull(path: string): string | null {
   try {
     return readFileSync(path, 'utf8');
   } catch {

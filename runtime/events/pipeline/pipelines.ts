@@ -41,6 +41,7 @@ import { Lifecycle } from './lifecycle/lifecycle.ts';
 import type { PauseOptions } from './lifecycle/pauses.ts';
 import type { Pipeline } from './lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './lifecycle/running-pipelines.ts';
+import { windDown } from './lifecycle/wind-down.ts';
 import type { EraseRole } from './maintenance/erase.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './maintenance/maintenance.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
@@ -378,6 +379,11 @@ export class Pipelines {
   /** Why `hold` has stopped the pipelines; null if it has not. @internal */
   get heldFor(): string | null {
     return this.#running.lock.heldFor;
+  }
+
+  /** @internal */
+  windDown(hasReaders: () => boolean): void {
+    windDown(this.#running, hasReaders);
   }
 
   /** @internal */

@@ -168,7 +168,8 @@ function isWorking(status: PipelineStatus): boolean {
   return hasCalls(status) || (status.inFlight > 0 && status.state !== 'paused');
 }
 
-function hasCalls({ running, tasks }: PipelineStatus): boolean {
+/** Whether a handler or a task is running. */
+export function hasCalls({ running, tasks }: PipelineStatus): boolean {
   return running + (tasks?.running ?? 0) > 0;
 }
 

@@ -282,6 +282,15 @@ export class Pipeline {
     return this.#topic.propagator.guarantee === 'at-least-once';
   }
 
+  /** Holds its backlog back, or serves it for a caller. A paused pipeline stays paused. */
+  windDown(mode: 'hold' | 'serve'): void {
+    const sink = this.#sink;
+    if (sink === null || this.#state === 'paused' || this.#state === 'closed') return;
+    this.#state = 'draining';
+    if (mode === 'hold' && !sink.isPaused) sink.pause();
+    if (mode === 'serve' && sink.isPaused) sink.resume();
+  }
+
   /** Starts nothing new, and waits for the generator's last events. @returns whether that took no longer than `late` allows */
   async stopStarting(late: AbortSignal, boundMs: number): Promise<boolean> {
     if (this.#state === 'paused') return true;

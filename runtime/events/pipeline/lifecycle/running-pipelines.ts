@@ -23,6 +23,7 @@ import type { Topic } from '../topics/topic.ts';
 import { Topics } from '../topics/topics.ts';
 import { attributeHints } from './attribute-hints.ts';
 import { type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
+import { hasCalls } from './end-pipelines.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import { openOwnTopic } from './open-topics.ts';
 import { Pauses } from './pauses.ts';
@@ -195,9 +196,10 @@ export class RunningPipelines {
     if (!this.draining.signal.aborted) return true;
     if (this.ended.signal.aborted) return false;
     return this.all().some((pipeline) => {
-      if (pipeline.status().running === 0) return false;
+      const status = pipeline.status();
+      if (!hasCalls(status)) return false;
       const isKept = by === 'publish' && this.#backlog === 'keep' && pipeline.keepsBacklog;
-      if (isKept || pipeline.topic.name !== topic) return true;
+      if (isKept || pipeline.topic.name !== topic || (status.tasks?.running ?? 0) > 0) return true;
       return this.#runningSince(pipeline.name, this.#endingMs).events.length > 0;
     });
   }

@@ -208,6 +208,12 @@ export class Requests {
     return counts.reduce((sum, count) => sum + count, 0);
   }
 
+  /** The pipelines whose handlers owe a reply, also one that comes later. */
+  get awaited(): ReadonlySet<string> {
+    const repliers = new Set([...this.#pending.values()].flat().map(({ replier }) => replier.config));
+    return new Set([...repliers].flatMap((config) => [config.name, this.handlerNameOf(config)]));
+  }
+
   /** Whether a caller may read this reply from the topic. Writing it there costs two syncs. */
   needsTopic({ id }: Reply): boolean {
     if (addressInId(id) !== null) return false;

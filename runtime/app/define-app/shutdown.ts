@@ -1,0 +1,52 @@
+/**
+ * Tells when an app has nothing left to do for a host that is shutting down. The host may never call `app.stop()`, and the runtime's
+ * threads and its plugins' connections would keep the process alive. So an idle runtime stops, and a later call starts it again.
+ *
+ * The host's open HTTP requests are a hint that more calls will come. Without it, those calls wait for a start.
+ */
+
+import { ServerResponse } from 'node:http';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import { monotonicMs } from '../../kit/clock.ts';
+import type { JoinedRuntime } from '../join/joined-runtime.ts';
+
+/** What might go on forever counts for this long after the signal: a new subscription, and the requests of a port that is still open. */
+const PATIENCE_MS = 30_000;
+/** A caller that has read a key's state within this time may be polling it. */
+const POLLING_MS = 1000;
+
+export class Shutdown {
+  readonly #signalledMs = monotonicMs();
+
+  /** Whether a call, or an observer of a key's state, waits for the runtime. */
+  hasCallers({ link, feeds }: JoinedRuntime): boolean {
+    if (link.pending > 0) return true;
+    return this.#isPatient && [...feeds].some((feed) => feed.name === 'stateChanges' && this.#isNew(feed));
+  }
+
+  /** Whether the host may be waiting for work by observing or polling. */
+  hasReaders({ feeds, stateReadMs }: JoinedRuntime): boolean {
+    if (stateReadMs > Math.max(this.#signalledMs, monotonicMs() - POLLING_MS)) return true;
+    return [...feeds].some((feed) => this.#isNew(feed)) || (feeds.size > 0 && this.hasRequests());
+  }
+
+  /** A response that has begun does not count: it may be a stream that ends only with the runtime. */
+  hasRequests(): boolean {
+    // The public ways would cost something for each request, long before any signal.
+    const handles: readonly unknown[] = Reflect.get(process, '_getActiveHandles')?.call(process) ?? [];
+    return handles.some((handle) => {
+      const { _httpMessage: response, server } = propertiesOf(handle);
+      if (!(response instanceof ServerResponse) || response.headersSent) return false;
+      const isOurs = response.req.url?.startsWith('/api/runtime.') === true;
+      return !isOurs && (this.#isPatient || propertiesOf(server).listening === false);
+    });
+  }
+
+  get #isPatient(): boolean {
+    return monotonicMs() - this.#signalledMs < PATIENCE_MS;
+  }
+
+  #isNew({ openedMs }: { readonly openedMs: number }): boolean {
+    return openedMs >= this.#signalledMs;
+  }
+}
