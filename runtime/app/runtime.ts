@@ -413,6 +413,8 @@ export class Runtime extends Operations {
 
   /** The status of the replicas, the pipelines and the plugins. */
   async status(): Promise<RuntimeStatus> {
+    const processes = await this.processes();
+    if (processes.length > 0) await this.#catalog?.dropForgotten();
     const leftBehind = this.#catalog?.leftBehind ?? [];
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
@@ -424,7 +426,7 @@ export class Runtime extends Operations {
         ...this.#portsOf(status.id),
       })),
       pipelines: this.#pipelines?.status() ?? { pipelines: [], topics: [] },
-      ...(isHere(ensemble) ? {} : { processes: await this.processes() }),
+      ...(isHere(ensemble) ? {} : { processes }),
       ...(disk && { disk }),
       ...(damaged.length === 0 ? {} : { damaged }),
       ...(leftBehind.length === 0 ? {} : { leftBehind }),
@@ -672,7 +674,7 @@ export class Runtime extends Operations {
   }
 
   async #openCatalog(
-    { config, sections, directory }: LoadedConfig,
+    { config, sections, directory, adjust }: LoadedConfig,
     { znodes, wantsPipelines }: { readonly znodes: ZnodesWithChildren; readonly wantsPipelines: boolean },
   ): Promise<PipelineCatalog> {
     const { PipelineCatalog } = await import('./catalog/pipeline-catalog.ts');
@@ -683,6 +685,7 @@ export class Runtime extends Operations {
       znodes,
       wantsPipelines,
       isShared: this.#processes !== null,
+      isApp: adjust !== undefined,
       eventLog: this.hasEventLog ? () => this.eventLog() : null,
       hasMembers: (group, topic) =>
         this.#openLog?.report().groups.some((one) => one.group === group && one.topic === topic && one.members > 0) ===

@@ -205,6 +205,8 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
     const problems =
       reportsCommits || start.pipelines === false ? [] : followProblems(config.pipelines, origins.pipelines);
     if (problems.length > 0) throw new ConfigError(problems);
+    const { listFolderOf, unlistHandlers } = await import('./define-app/handler-list.ts');
+    if (loaded.adjust === undefined) unlistHandlers(listFolderOf(config.ensemble));
     const startMs = monotonicMs() - startedAtMs;
     const addresses = { clientPorts: [], secureClientPorts: [], connectString, page: page.address };
     await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole: false });

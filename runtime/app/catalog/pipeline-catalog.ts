@@ -37,7 +37,7 @@ import { sharedSignal } from '../../kit/shared-abort.ts';
 import { storeDirectoryOf } from '../data-directories.ts';
 import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
-import { PROCESSES_PATH } from '../processes/process-facts.ts';
+import { PROCESSES_PATH, parseFacts } from '../processes/process-facts.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
@@ -53,6 +53,7 @@ interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'>
   readonly wantsPipelines: boolean;
   /** Whether other processes run the same configuration. */
   readonly isShared: boolean;
+  readonly isApp: boolean;
   readonly log: Log;
   /** Whether consumers are reading a topic of the event log in this group. */
   readonly hasMembers: (group: string, topic: string) => boolean;
@@ -91,19 +92,34 @@ export class PipelineCatalog implements CatalogAccess {
     if (occasion === 'start' && (await this.#isExempt())) return ADMITTED;
     const wanted = wantedBy(config);
     const compare = () => this.#compare(wanted, config);
+    if (occasion === 'start' && (await this.#hasRunBefore())) {
+      // A machine that returns with an old file follows the others a moment later. A rolled-back app must start, and does not follow.
+      if (this.#options.isApp) this.#report((await compare()).mismatches);
+      return ADMITTED;
+    }
     const first = await compare();
     const { problems, mismatches } = first;
     const record = async (): Promise<void> => {
       let compared = first;
       while (!(await this.#write(compared))) compared = await compare();
       this.#config = config;
-      const known = new Set(this.leftBehind.map(textOfMismatch));
-      this.leftBehind = compared.mismatches.filter(({ code }) => code === 'left-behind');
-      for (const text of compared.mismatches.map(textOfMismatch))
-        if (!known.has(text)) this.#options.seams.log.warn(text);
+      this.#report(compared.mismatches);
     };
     const [refused, warned] = config.strict ? [mismatches, []] : [[], mismatches];
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), record };
+  }
+
+  #report(mismatches: readonly Mismatch[]): void {
+    const known = new Set(this.leftBehind.map(textOfMismatch));
+    this.leftBehind = mismatches.filter(({ code }) => code === 'left-behind');
+    for (const text of mismatches.map(textOfMismatch)) if (!known.has(text)) this.#options.seams.log.warn(text);
+  }
+
+  /** Takes the pipelines that another process has forgotten out of `leftBehind`. */
+  async dropForgotten(): Promise<void> {
+    if (this.leftBehind.length === 0) return;
+    const { entries } = await readCatalog(this.#znodes);
+    this.leftBehind = this.leftBehind.filter(({ pipeline }) => entries.some((entry) => hasName(entry, pipeline)));
   }
 
   /** For `config lint`. */
@@ -163,7 +179,7 @@ export class PipelineCatalog implements CatalogAccess {
     const hasSomething = ({ isConfigured, places }: Forgotten): boolean =>
       !isConfigured || places.some(({ left }) => left === null || listOf(left) !== '');
     if (!forgotten.some(hasSomething))
-      throw new RangeError(`pipeline ${name} is in use: remove it from the configuration first`);
+      throw new RangeError(`pipeline ${name} is in use: remove it from the configuration first${this.#strictAdvice}`);
     if (dryRun) return forgotten;
     // From now on the history is not consulted, which would bring the entry back.
     if (
@@ -206,15 +222,21 @@ export class PipelineCatalog implements CatalogAccess {
 
   /** Whether the configuration of the start says nothing about which pipelines exist. */
   async #isExempt(): Promise<boolean> {
-    const { wantsPipelines, isShared, sections, config } = this.#options;
+    const { wantsPipelines, config } = this.#options;
     if (!wantsPipelines) return true;
     // A plain ensemble must start even if other clients have closed our znodes to it.
-    if (config.pipelines.length === 0 && !(await readCatalog(this.#znodes).then(Boolean, () => false))) return true;
+    return config.pipelines.length === 0 && !(await readCatalog(this.#znodes).then(Boolean, () => false));
+  }
+
+  /** Whether several processes have run the configuration of the start, and another one since. */
+  async #hasRunBefore(): Promise<boolean> {
+    const { isShared, isApp, sections } = this.#options;
     if (!isShared) return false;
-    // A machine that returns with an old file follows the others a moment later.
     const { digest } = entryOf(sections);
     const history = await new ConfigHistory(this.#znodes).list().catch(() => []);
-    return history.findIndex((entry) => entry.digest === digest) > 0;
+    const digests = history.map((entry) => entry.digest);
+    // The first process of a rollback has recorded it again.
+    return (isApp ? digests.lastIndexOf(digest) : digests.indexOf(digest)) > 0;
   }
 
   async #compare(wanted: readonly WantedPipeline[], config: Config): Promise<CatalogComparison> {
@@ -247,13 +269,20 @@ export class PipelineCatalog implements CatalogAccess {
 
   /** A process without pipelines has only its own file, which may be newer than what the others run. */
   async #checkNotShared(chosen: readonly CatalogChange[]): Promise<void> {
-    if ((await this.#znodes.children(PROCESSES_PATH)).length === 0) return;
-    const running = pipelinesIn((await this.#znodes.read(APPLIED_PATH))?.data);
-    const used = running.find(({ name }) =>
-      chosen.some(({ after, wanted }) => wanted === null && hasName(after, name)),
-    );
+    const names = await this.#znodes.children(PROCESSES_PATH);
+    if (names.length === 0) return;
+    const applied = pipelinesIn((await this.#znodes.read(APPLIED_PATH))?.data).map(({ name }) => name);
+    const processes = await this.#znodes.readMany(names.map((name) => `${PROCESSES_PATH}/${name}`));
+    const used = processes
+      .flatMap((found) => (found === null ? [] : (parseFacts('', found.data)?.pipelines ?? applied)))
+      .find((name) => chosen.some(({ after, wanted }) => wanted === null && hasName(after, name)));
     if (used !== undefined)
-      throw new RangeError(`pipeline ${used.name} is in use by other processes: remove it there first`);
+      throw new RangeError(`pipeline ${used} is in use by other processes: remove it there first${this.#strictAdvice}`);
+  }
+
+  /** Otherwise the refusals of the start and of `forget` would point at each other. */
+  get #strictAdvice(): string {
+    return this.#config.strict ? '. To do that without a stop, deploy once with "strict": false' : '';
   }
 
   /** The entry goes last, so that an interrupted call can be repeated. */

@@ -19,6 +19,7 @@ import { download } from '../backup/continuous/restore.ts';
 import { BackupError, PARTIAL_FOLDER } from '../backup/folder.ts';
 import { whatIsUndone } from '../backup/last-restore.ts';
 import { loadConfig } from '../config/load.ts';
+import { commandOptions } from '../define-app/app-config.ts';
 import { parsePlace } from './events/arguments.ts';
 import { ExitCode } from './exit-code.ts';
 import { progressLine } from './progress.ts';
@@ -101,7 +102,7 @@ async function settingsOf({
   config: file,
 }: RestoreFlags): Promise<Pick<BackupSettings, 'to' | 'endpoint' | 'region' | 'credentials'>> {
   if (from !== undefined && !isBucket(from)) return { to: resolve(from), endpoint: null, region: null };
-  const { backup } = (await loadConfig({ file, env: process.env, cwd: process.cwd() })).config.ensemble;
+  const { backup } = (await loadConfig(await commandOptions(file))).config.ensemble;
   const to = from ?? backup?.to;
   if (to === undefined)
     throw new InvalidArgumentError('the configuration has no ensemble.backup: name the backup with --from');

@@ -26,7 +26,7 @@ export async function connectIfRunning(ensemble: EnsembleConfig): Promise<AdminC
   // Its port is not known, and the process on the default one is another.
   if (ensemble.connect === null && ensemble.servers[0]?.clientPort === 0) return null;
   try {
-    return await AdminClient.connect(processOf(ensemble));
+    return await AdminClient.connect(processOf(ensemble), ensemble.connect === null ? 'only' : 'any');
   } catch (error) {
     if (error instanceof NotRunningError) return null;
     throw error;

@@ -12,7 +12,7 @@ import { replicasIn } from '../../ensemble/storage/data-directory.ts';
 import { isPlugin } from '../../events/pipeline/plugins/is-plugin.ts';
 import { importCode, readCode } from '../../events/pipeline/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../config/load.ts';
-import { isOfApp, listedHandlers } from './handler-list.ts';
+import { isOfApp, listedHandlers, listFolderOf } from './handler-list.ts';
 
 const IDLE_MS = 10_000;
 /** Fewer wake-ups in an idle process. */
@@ -104,18 +104,41 @@ function withIdleThreads(entry: unknown): unknown {
   return typeof handler.use !== 'string' || isTuned ? entry : { ...pipeline, handler: { ...handler, idleMs: IDLE_MS } };
 }
 
-/** How a command loads its configuration: as the app does, if one uses the data directory. @throws ConfigError for an unreadable file */
-export async function commandOptions(file: LoadOptions['file']): Promise<LoadOptions> {
-  const options = { file, env: process.env, cwd: process.cwd() };
-  const { loaded } = await inspectConfig(options);
-  const { dataDir } = loaded.config.ensemble;
-  if (!isOfApp(dataDir)) return options;
-  const handlers = listedHandlers(dataDir).map(({ name, topic, file }) => ({
-    name,
-    topic,
-    use: file ?? standIn(name),
-  }));
-  return { ...options, adjust: adjustFor(handlers, loaded) };
+export interface CommandOptions extends LoadOptions {
+  /** The handlers that only the file names, because the app has not started here. It may have others. */
+  readonly assumed: readonly string[];
+}
+
+/** How a command loads its configuration: as the app does, if it belongs to one. @throws ConfigError for an unreadable file */
+export async function commandOptions(file: LoadOptions['file']): Promise<CommandOptions> {
+  const options = { file, env: process.env, cwd: process.cwd(), assumed: [] };
+  let content: unknown;
+  const { loaded } = await inspectConfig({ ...options, adjust: (found) => (content = found) });
+  const folder = listFolderOf(loaded.config.ensemble);
+  if (isOfApp(folder)) {
+    const handlers = listedHandlers(folder).map(({ name, topic, file }) => ({
+      name,
+      topic,
+      use: file ?? standIn(name),
+    }));
+    return { ...options, adjust: adjustFor(handlers, loaded) };
+  }
+  const assumed = handlersNamedIn(content);
+  const handlers = assumed.map((name) => ({ name, topic: name, use: standIn(name) }));
+  return assumed.length === 0 ? options : { ...options, assumed, adjust: adjustFor(handlers, loaded) };
+}
+
+/** The entries that have settings and no code. Only an app can complete one that has no topic either. */
+function handlersNamedIn(content: unknown): readonly string[] {
+  const { pipelines } = propertiesOf(content);
+  const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter(({ handler, topic, generator }) =>
+    handler === undefined
+      ? topic === undefined && generator === undefined
+      : isRecord(handler) && !isPlugin(handler) && handler.use === undefined,
+  );
+  return open.some(({ topic }) => topic === undefined)
+    ? open.flatMap(({ name }) => (typeof name === 'string' ? name : []))
+    : [];
 }
 
 /** For a handler that only the program has. It accepts all options, and commands never create it. */

@@ -3,21 +3,29 @@
  * against the stored pipelines: `events forget` must know that a handler is gone when the start refuses just that.
  */
 
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { list, object, optional, text } from '../../../core/kit/fields.ts';
+import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { JOIN_FOLDER } from '../join/join-folder.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
 const LIST = list(object({ name: text(), topic: text(), file: optional(text()) }));
 
+/** With `connect`, only `storeDir` needs to be writable. */
+export function listFolderOf({ connect, storeDir, dataDir }: EnsembleConfig): string {
+  return connect === null ? dataDir : (storeDir ?? join(dataDir, 'stores'));
+}
+
 /** Not synced: the next start writes it again. @throws the system's error */
 export function listHandlers(
-  dataDir: string,
+  ensemble: EnsembleConfig,
   handlers: readonly { name: string; topic: string; use: unknown }[],
 ): void {
   const listed = handlers.map(({ name, topic, use }) => ({ name, topic, file: typeof use === 'string' ? use : null }));
-  writeFileSync(join(dataDir, LIST_FILE), JSON.stringify(listed));
+  const folder = listFolderOf(ensemble);
+  if (ensemble.connect !== null) mkdirSync(join(folder, JOIN_FOLDER), { recursive: true, mode: 0o700 });
+  writeFileSync(join(folder, LIST_FILE), JSON.stringify(listed));
 }
 
 /** Whether an app was the last to run there. */

@@ -31,7 +31,7 @@ import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport } from '../start-runtime.ts';
 import { type AppHandler, adjustFor, readHandler } from './app-config.ts';
 import { type AppHost, apps, type Definition } from './definition.ts';
-import { isOfApp, listHandlers } from './handler-list.ts';
+import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
 import { compareApps, isProduction, missingIn, outlineOf } from './second-app.ts';
 import { Shutdown } from './shutdown.ts';
@@ -348,10 +348,10 @@ function tellCommands(app: LoadedApp): void {
     handlers,
     start: { log = createLog('runtime') },
   } = app;
-  const { dataDir, inMemory, connect } = loaded.config.ensemble;
-  if (!hasPipelines(app) && isOfApp(dataDir)) return;
+  const { ensemble } = loaded.config;
+  if (!hasPipelines(app) && isOfApp(listFolderOf(ensemble))) return;
   try {
-    if (!inMemory && connect === null) listHandlers(dataDir, handlers);
+    if (!ensemble.inMemory) listHandlers(ensemble, handlers);
   } catch (error) {
     log('warn', `config lint and events forget will not know the app's handlers: ${messageOf(error)}`);
   }

@@ -35,6 +35,13 @@ export interface ConfigEntry {
 /** An entry in the history of configurations, without the configuration itself. */
 export type EntryHead = Omit<ConfigEntry, 'config' | 'hidden' | 'checksums'>;
 
+/** The comments of the entries that come with a process's code. */
+export const DEPLOY_COMMENTS = { start: 'start', reload: 'hot reload' } as const;
+
+export function isDeploy({ comment }: EntryHead): boolean {
+  return comment === DEPLOY_COMMENTS.start || comment === DEPLOY_COMMENTS.reload;
+}
+
 /** The stored part of a configuration. */
 export function entryOf(sections: ConfigSections): Pick<ConfigEntry, 'config' | 'hidden' | 'checksums' | 'digest'> {
   const { value: config, hidden, checksums } = redact(recordable(sections));

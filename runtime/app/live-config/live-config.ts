@@ -10,6 +10,8 @@
  * If several processes share the configuration, the others follow the one that applies a change (`follow`). One that cannot, for example
  * because a plugin is missing on its machine, keeps its configuration and logs the reason. Where authentication is configured, a stored
  * configuration is loaded only if nobody else could have written it.
+ *
+ * An app's settings belong to its code. So its processes follow what you apply, but not what another version has started with.
  */
 
 import { resolve } from 'node:path';
@@ -33,8 +35,10 @@ import {
   COMMENT_CHARACTERS_MAX,
   type ConfigEntry,
   type ConfigSections,
+  DEPLOY_COMMENTS,
   type EntryHead,
   entryOf,
+  isDeploy,
   parseEntry,
   sectionsOf,
 } from './config-entry.ts';
@@ -186,7 +190,7 @@ export class LiveConfig {
   async applyLoaded({ config, sections, file, placeholders, adjust }: LoadedConfig): Promise<void> {
     for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
     const wanted = { config, sections, origin: file ?? 'the program' };
-    const { restart } = await this.#alone((last) => this.#apply(wanted, last, { comment: 'hot reload' }));
+    const { restart } = await this.#alone((last) => this.#apply(wanted, last, { comment: DEPLOY_COMMENTS.reload }));
     this.#adjust = adjust;
     if (restart.length > 0) this.#options.log('warn', `restart the process to apply ${restart.join(', ')}`);
   }
@@ -244,19 +248,19 @@ export class LiveConfig {
       if (last.entry !== null && last.entry.digest !== digest) await this.#warnOfSecrets();
       if (last.entry !== null && (await own.readTrusted(APPLIED_PATH)) === null) {
         await own.claim();
-        await this.#append(this.#sections, last, { comment: 'start' });
+        await this.#append(this.#sections, last, { comment: DEPLOY_COMMENTS.start });
         log('warn', `${untrusted(last.entry.number)}; ${origin} runs as number ${last.next}`);
         return;
       }
       if (last.entry?.digest === digest) this.#condition = { number: last.entry.number, problem: null };
       if (last.entry?.digest === digest || (last.entry === null && isBare(loaded.config))) return;
-      const earlier = isShared ? (await this.#history.list()).find((entry) => entry.digest === digest) : undefined;
+      const earlier = isShared ? (await this.#replaced()).find((entry) => entry.digest === digest) : undefined;
       if (earlier !== undefined && last.entry !== null) {
         const since = `configuration ${earlier.number}, and ${last.entry.number} was applied since, which runs`;
         log('warn', `${origin} is ${since}: to go back to the file, use config apply`);
         return;
       }
-      await this.#append(this.#sections, last, { comment: 'start' });
+      await this.#append(this.#sections, last, { comment: DEPLOY_COMMENTS.start });
       if (last.entry === null) return;
       log(
         'info',
@@ -267,6 +271,13 @@ export class LiveConfig {
       if (isShared && error instanceof ConfigConflictError) return;
       log('warn', `the configuration was not recorded: ${String(error)}`);
     }
+  }
+
+  /** The entries that a start must not bring back. An app that starts with those of an earlier deploy has been rolled back. */
+  async #replaced(): Promise<readonly EntryHead[]> {
+    const all = await this.#history.list();
+    const deploy = this.#adjust === undefined ? -1 : all.findIndex(isDeploy);
+    return deploy < 0 ? all : all.slice(0, deploy + 1);
   }
 
   /** They are not rewritten: a rollback needs them, and a znode that is written again would count as trusted. */
@@ -287,6 +298,15 @@ export class LiveConfig {
       this.#applying = number;
       const entry = await this.#trusted(APPLIED_PATH, number);
       number = entry.number;
+      if (
+        this.#adjust !== undefined &&
+        isDeploy(entry) &&
+        entry.digest !== entryOf(this.#options.loaded.sections).digest
+      )
+        return log(
+          'info',
+          `another version of the app has started with configuration ${number}; this process keeps its own`,
+        );
       const wanted = await this.#followed(entry);
       const plan = await this.#planned(wanted);
       if (plan.steps.length > 0) await this.#reload(wanted, plan);

@@ -119,7 +119,7 @@ export class AllProcesses {
 
   async status(): Promise<readonly ProcessStatus[]> {
     return (await this.ask('all', 'report', null)).map((reply) => {
-      const { publicKey: _, ...facts } = reply.process;
+      const { publicKey: _, pipelines: __, ...facts } = reply.process;
       return { ...facts, report: reply.type === 'value' ? reply.value : null };
     });
   }

@@ -114,10 +114,10 @@ export class Membership {
     this.calls.serve();
   }
 
-  /** Publishes the generators that this process can run. */
-  tell(generators: readonly string[]): void {
+  /** Publishes the generators that this process can run, and its pipelines. */
+  tell(generators: readonly string[], pipelines: readonly string[]): void {
     const path = `${PROCESSES_PATH}/${this.name}`;
-    const data = JSON.stringify({ ...this.#facts, generators });
+    const data = JSON.stringify({ ...this.#facts, generators, pipelines });
     void this.#writes
       .run(() => persist(this.client, () => this.client.setData(path, data)))
       .catch((error: unknown) => this.#warn(error));

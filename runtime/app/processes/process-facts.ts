@@ -19,6 +19,8 @@ export interface ProcessFacts extends GeneratorHost {
   readonly pidSpace: string;
   /** ISO 8601. */
   readonly startedAt: string;
+  /** @internal Those that it runs. Absent while it starts, and in older releases. */
+  readonly pipelines?: readonly string[];
   /** @internal For calls to it. Each session has its own, and older releases have none. */
   readonly publicKey?: string;
 }
@@ -97,6 +99,7 @@ export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts 
     pidSpace: String(pidSpace),
     startedAt: String(startedAt),
     generators: generators.map(String),
+    ...(Array.isArray(found.pipelines) && { pipelines: found.pipelines.map(String) }),
     ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
   };
 }

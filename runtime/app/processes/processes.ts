@@ -116,7 +116,10 @@ export class Processes {
     for (const generator of generators) {
       if (!this.#standbySince.has(generator)) this.#standbySince.set(generator, wallMs());
     }
-    this.#membership?.tell(generators);
+    this.#membership?.tell(
+      generators,
+      this.#pipelines.config.pipelines.map(({ name }) => name),
+    );
   }
 
   /** @throws Error without a session */

@@ -52,13 +52,13 @@ export class AdminClient {
   #lines: Iterator<string> = [].values();
   #asked = 0;
 
-  /** @throws NotRunningError, AmbiguousProcessError */
-  static async connect(name: ProcessName): Promise<AdminClient> {
+  /** @param which  `any` if each process of that name can respond for all @throws NotRunningError, AmbiguousProcessError */
+  static async connect(name: ProcessName, which: 'only' | 'any' = 'only'): Promise<AdminClient> {
     const all = listSockets();
     const live = await connectToLive(all.filter((socket) => mayMean(name, socket)));
     const exact = live.filter((one) => typeof name === 'object' && 'host' in name && listensOn(name.host, one));
     const meant = exact.length > 0 ? exact : live;
-    const chosen = meant.length === 1 ? meant[0] : undefined;
+    const chosen = meant.length === 1 || which === 'any' ? meant[0] : undefined;
     for (const one of live) if (one !== chosen) one.connection.destroy();
     if (chosen !== undefined) return new AdminClient(chosen.connection);
     if (meant.length > 1) throw new AmbiguousProcessError(name, meant);

@@ -48,8 +48,10 @@ async function lint(
   flags: ProcessFlags,
 ): Promise<{ readonly file: string | null; readonly findings: readonly Finding[] }> {
   let inspected: Awaited<ReturnType<typeof inspectConfig>>;
+  let assumed: readonly string[];
   try {
-    inspected = await inspectConfig(await commandOptions(files));
+    const options = await commandOptions(files);
+    [inspected, assumed] = [await inspectConfig(options), options.assumed];
   } catch (error) {
     return { file: files[0] ?? null, findings: findingsOf(error) };
   }
@@ -76,8 +78,14 @@ async function lint(
   const pipelines = linted.filter(({ code }) => code !== 'unfed-topic' || loaded.adjust === undefined);
   // With errors, some pipelines could only seem to be missing.
   const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
-  const stored = isComparable ? await storedFindings(loaded, flags) : [];
+  const stored =
+    assumed.length > 0 ? [assumedFinding(origin, assumed)] : isComparable ? await storedFindings(loaded, flags) : [];
   return { file, findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings] };
+}
+
+function assumedFinding(origin: string, names: readonly string[]): Finding {
+  const message = `only defineApp can run it, with the handlers ${names.join(', ')}. No app has started here, so it was not compared with what is stored`;
+  return { level: 'warning', code: 'not-compared', origin, key: null, message };
 }
 
 async function storedFindings(loaded: LoadedConfig, flags: ProcessFlags): Promise<readonly Finding[]> {

@@ -33,7 +33,7 @@ export async function forgetPipeline(pipeline: string, flags: ForgetFlags): Prom
   const { yes, dryRun, json } = flags;
   let owner: Owner | null = null;
   try {
-    owner = await findOwner(flags);
+    owner = await findOwner(pipeline, flags);
     const found = await owner.forget(pipeline, { dryRun: true });
     if (!json) console.log(found.flatMap(describe).join('\n'));
     const isWanted = !dryRun && (yes || (await confirm()));
@@ -49,7 +49,7 @@ export async function forgetPipeline(pipeline: string, flags: ForgetFlags): Prom
   }
 }
 
-async function findOwner(flags: ForgetFlags): Promise<Owner> {
+async function findOwner(pipeline: string, flags: ForgetFlags): Promise<Owner> {
   const named = namedProcess(flags);
   if (named !== null) return ownerAt(await AdminClient.connect(named));
   const options = await commandOptions(flags.config);
@@ -61,6 +61,9 @@ async function findOwner(flags: ForgetFlags): Promise<Owner> {
   if (client !== null) return ownerAt(client, ensemble.dataDir);
   if (ensemble.connect === null && !hasData(ensemble))
     throw new Error(`no process runs this configuration, and ${ensemble.dataDir} has no data`);
+  // Its topic is only assumed, so the real one would look like a place that it has left.
+  if (options.assumed.includes(pipeline))
+    throw new Error(`pipeline ${pipeline} is in ${loaded.file}: remove it there, or start the app here first`);
   const runtime = await openQuietly(loaded);
   return { forget: (...asked) => runtime.forget(...asked), close: () => runtime.close() };
 }

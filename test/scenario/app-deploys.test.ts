@@ -1,0 +1,108 @@
+/** Versions of an app overlap on an external ensemble, and commands run in their folders. */
+
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { defineHandler } from '../../core/hooks/define.ts';
+import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+
+const t = suite('scenario/app deploys', { timeoutMs: 120_000 });
+
+const directory = makeTemporaryDirectory('app-deploys');
+const apps: App[] = [];
+const lines: string[] = [];
+let server: Runtime;
+let brokers: string;
+let folders = 0;
+
+t.before.each(async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  server = await start({ config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort } }, log() {} });
+  brokers = `127.0.0.1:${kafkaPort}`;
+  lines.length = 0;
+});
+t.after.each(async () => {
+  await Promise.all(apps.splice(0).map((app) => app.stop()));
+  await server.close();
+});
+t.after(() => directory.remove());
+
+/** A new container of an image. */
+function image(concurrency: number, names: readonly string[]) {
+  const cwd = join(directory.path, String(++folders));
+  const rc = {
+    ensemble: { connect: server.connectString },
+    propagator: { use: 'kafka', options: { brokers } },
+    pipelines: [{ name: 'orders', handler: { concurrency } }],
+  };
+  mkdirSync(cwd);
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(rc));
+  const handlers = names.map((name) =>
+    defineHandler({ name, state: true, create: () => ({ handle: () => ({ state: 1 }) }) }),
+  );
+  const app = defineApp({ handlers, cwd, log: (level, text) => void lines.push(`${level} ${text}`) });
+  apps.push(app);
+  return {
+    app,
+    cwd,
+    slots: async () => (await app.statusOf('orders')).slots,
+    async command(...args: string[]): Promise<string> {
+      const child = new ThreadkeeperProcess(args, { cwd });
+      return `${await child.ended} ${child.stdout}${child.stderr}`;
+    },
+  };
+}
+
+const sendMail = (app: App) => app.request('mail', { type: 'sent', partitionkey: 'ada' }, { timeoutMs: 90_000 });
+const untilNoticed = (number: number) =>
+  eventually(() => lines.some((line) => line.includes(`has started with configuration ${number};`)));
+
+t('each version keeps its own settings, without an error, through a new handler and a rollback', async () => {
+  const [old, next] = [image(2, ['orders']), image(3, ['orders', 'mail'])];
+  await old.app.start();
+  await sendMail(next.app);
+  await untilNoticed(2);
+  assert.equal([await old.slots(), await next.slots()], [2, 3]);
+  await old.app.stop();
+  const [back, second] = [image(2, ['orders']), image(2, ['orders'])];
+  assert.equal([await back.slots(), await second.slots()], [2, 2]);
+  await untilNoticed(3);
+  assert.is(await next.slots(), 3);
+  assert.equal(
+    lines.filter((line) => line.startsWith('error')),
+    [],
+  );
+  assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^1 .*is in use.*"strict": false/);
+
+  await next.app.stop();
+  const leftBehind = () => Promise.all([back, second].map(async ({ app }) => (await app.status()).leftBehind?.length));
+  assert.equal(await leftBehind(), [1, 1]);
+  assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^0 /);
+  assert.equal(await leftBehind(), [undefined, undefined]);
+});
+
+t('what you apply holds for processes of the same image that start later', async () => {
+  const [first, second] = [image(2, ['orders']), image(2, ['orders'])];
+  await first.app.start();
+  assert.match(await first.command('config', 'apply', join(image(7, []).cwd, '.threadkeeperrc.json')), /^0 /);
+  await eventually(async () => (await second.slots()) === 7);
+});
+
+t("commands take the app's file, also in a container where it has never started", async () => {
+  const [old, next, fresh] = [image(2, ['orders', 'mail']), image(2, ['orders']), image(2, [])];
+  await sendMail(old.app);
+  assert.match(await old.command('config', 'lint'), /^0 (?!.*not-compared)/s);
+  await old.app.stop();
+  assert.match(await next.app.start().then(String, String), /events forget mail/);
+  assert.match(await fresh.command('config', 'lint'), /^0 .*only defineApp can run it, with the handlers orders/s);
+  assert.match(await fresh.command('events', 'forget', 'orders', '--yes'), /^1 .*remove it there/);
+  assert.match(await fresh.command('events', 'forget', 'mail', '--yes'), /^0 /);
+  await next.app.start();
+});
+
+t.run();
