@@ -144,6 +144,8 @@ export interface DeadLetter {
   readonly event: unknown;
   /** In a dead-letter topic: the event's original record, if another program wrote it. */
   readonly record?: RecordJson;
+  /** Set if a task still waits for the reply, which a redrive then gives. */
+  readonly replyId?: string;
   readonly attempts: number;
   /** When the event became a dead letter, in RFC 3339 format. */
   readonly time: string;

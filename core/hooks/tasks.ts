@@ -17,6 +17,8 @@ export interface TaskSetting<Data = unknown> {
   readonly limiter?: string | undefined;
   /** Sends a request instead of calling `runTask`. The reply is the task's result. */
   readonly request?: TaskRequest | undefined;
+  /** Starts nothing, and redrives the dead letter of this task's request, which has `staysOpen`. Pass no other field. */
+  readonly redrive?: true | undefined;
 }
 
 /** A request that a task sends. */
@@ -27,6 +29,10 @@ export interface TaskRequest {
   readonly pipeline?: string | undefined;
   /** As for an emitted event. */
   readonly idFrom?: string | undefined;
+  /** If the event becomes a dead letter, `onTask` gets the code `dead-letter`, but the task stays open, and a redrive replies. */
+  readonly staysOpen?: boolean | undefined;
+  /** How often you have sent it before with this `idFrom`. It then has a new id, and the first one in `redriveof`. Default 0. */
+  readonly repeat?: number | undefined;
 }
 
 /** A result's `tasks`, by name. A setting aborts the task of that name, and starts after it has ended. `null` only aborts it. */
@@ -71,6 +77,8 @@ export interface TaskError extends Error {
 /** The first argument of `onTask`. */
 export type TaskOutcome<Result = unknown, Data = unknown> = Task<Data> & {
   readonly id: string;
+  /** After a failure: its last checkpoint, if it has one. */
+  readonly checkpoint?: unknown;
   /** The number of its last attempt. */
   readonly attempt: number;
 } & (

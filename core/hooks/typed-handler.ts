@@ -129,7 +129,8 @@ export type TasksMatch<HasTasks, Result, Data> = [HasTasks] extends [true]
 export function withTopic(handler: TaskHandler, topic: TopicDefinition): TaskHandler {
   const read = (event: CloudEvent): Maybe<CloudEvent> =>
     andThen(readEvent(topic, event), (typed) => {
-      if (typed instanceof EventDataError) throw new NonRetryableError(`the event ${typed.message}`);
+      if (typed instanceof EventDataError)
+        throw Object.assign(new NonRetryableError(`the event ${typed.message}`), { code: 'invalid-event' });
       return typed;
     });
   const checked = <Result>(returned: Maybe<Result>): Maybe<Result> =>

@@ -64,6 +64,7 @@ export class FencedError extends Error {
 /** A failure as plain data that can cross threads. */
 export interface Failure {
   readonly message: string;
+  readonly code?: string | number;
   /** False if another attempt would also fail. */
   readonly retryable: boolean;
   /** The minimum delay before the next attempt. If absent, only the pipeline's retry policy applies. */
@@ -81,10 +82,11 @@ const RETRY_AFTER_MS_MAX = 3_600_000;
 
 export function failureOf(error: unknown): Failure {
   const facts = propertiesOf(error);
-  const { retryAfterMs } = facts;
+  const { retryAfterMs, code } = facts;
   return {
     message: messageOf(error),
     retryable: facts.retryable !== false,
+    ...(typeof code === 'string' || typeof code === 'number' ? { code } : {}),
     ...(isError(error) ? { stack: stackOf(error) } : {}),
     ...(typeof retryAfterMs === 'number' && !Number.isNaN(retryAfterMs)
       ? { retryAfterMs: Math.min(Math.max(0, retryAfterMs), RETRY_AFTER_MS_MAX) }

@@ -12,11 +12,13 @@
 import { messageOf } from '../../kit/errors.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
+import { propertiesOf } from '../../kit/properties.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
 import type { EntryChanges } from '../entries/entries.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
-import type { TaskChange } from '../tasks/task-record.ts';
+import type { PlainError, TaskChange } from '../tasks/task-record.ts';
 import { replyTopicOf } from '../topics/names.ts';
+import { plainErrorOf } from './task-changes.ts';
 
 /** The maximum length of a reply's JSON, in characters. */
 export const REPLY_MAX = 256 * 1024;
@@ -24,6 +26,8 @@ export const REPLY_MAX = 256 * 1024;
 const TASK_REPLY_BYTES_MAX = 4_000_000;
 /** Begins the `replyid` of a task's request. */
 export const TASK_REQUEST = 'threadkeeper-task:';
+/** Ends the id of a task whose request stays open while its event is a dead letter. */
+export const STAYS_OPEN = '-open';
 export const REQUEST_TIMEOUT_MS = 30_000;
 /** The longest wait of a timer. */
 export const TIMEOUT_MAX_MS = 2 ** 31 - 1;
@@ -74,7 +78,13 @@ export interface Reply {
   readonly id: string;
   /** The value as JSON, so that it is the same over every propagator. Absent if no value was given. */
   readonly json?: string | undefined;
-  readonly error?: { readonly reason: RefusalReason; readonly message: string };
+  readonly error?: {
+    readonly reason: RefusalReason;
+    readonly message: string;
+    /** Only for a request that stays open: the handler's error, and what tells its dead letters apart. */
+    readonly cause?: PlainError;
+    readonly letterId?: string;
+  };
   /** The handler has called `replyLater`. This is only a notice: the caller keeps waiting, and the reply topic does not get it. */
   readonly isLater?: true;
 }
@@ -131,6 +141,10 @@ export class RequestError extends Error {
 export function checkTimeout(timeoutMs: number): void {
   if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MAX_MS))
     throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
+}
+
+export function staysOpen(replyId: string | undefined): replyId is string {
+  return replyId?.startsWith(TASK_REQUEST) === true && replyId.endsWith(STAYS_OPEN);
 }
 
 export function repeatableReplyId(fingerprint: string, pipeline: string): string {
@@ -225,10 +239,16 @@ function laterReplies(replies: unknown): Reply[] {
   return (Array.isArray(replies) ? replies.filter(isLaterReply) : []).map(({ to, reply, error }) => {
     const id = to.slice(ADDRESS.length, ADDRESS.length + ID_MAX);
     if (error === undefined || error === null) return replyOf(id, reply);
-    const reason = isRecord(error) && error.reason === 'cancelled' ? 'cancelled' : 'failed';
+    const { reason: given, cause } = propertiesOf(error);
+    const reason = given === 'cancelled' || (given === 'dead-letter' && staysOpen(id)) ? given : 'failed';
     const message = isRecord(error) && typeof error.message === 'string' ? error.message : messageOf(error);
-    return { id, error: { reason, message: message.slice(0, MESSAGE_MAX) } };
+    return errorReply(id, reason, message, cause);
   });
+}
+
+function errorReply(id: string, reason: RefusalReason, message: string, cause: unknown): Reply {
+  const error = { reason, message: message.slice(0, MESSAGE_MAX) };
+  return { id, error: cause !== undefined && staysOpen(id) ? { ...error, cause: plainErrorOf(cause) } : error };
 }
 
 function replyOf(id: string, value: unknown): Reply {
@@ -253,10 +273,11 @@ export function refusal(
   reason: RefusalReason,
   message: string,
   effects: RepliedResult = {},
+  cause?: unknown,
 ): RepliedResult {
   if (id === undefined) return effects;
   const others = effects.replies?.filter((reply) => reply.id !== id) ?? [];
-  return { ...effects, replies: [...others, { id, error: { reason, message: message.slice(0, MESSAGE_MAX) } }] };
+  return { ...effects, replies: [...others, errorReply(id, reason, message, cause)] };
 }
 
 export function replyEvent({ id, json, error }: Reply, key: string | null): EventInit {

@@ -78,6 +78,7 @@ export function taskChangesOf(
     const at = `tasks.${name}`;
     if (setting === null) return { name, task: null };
     if (!hasFields(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
+    if (setting.redrive === true && Object.keys(setting).length === 1) return { name, task: null, redrives: true };
     const { progress, ...rest } = setting;
     const parsed = parseSetting(at, from === 'setState' ? rest : setting);
     if (progress === undefined) return { name, task: merged(parsed, identify(name, rest.request)) };

@@ -60,6 +60,8 @@ export interface GivenUp {
   readonly letter: DeadLetter;
   /** The cause, for the caller of a request. */
   readonly message: string;
+  /** Absent if the runtime has refused the event or its result. */
+  readonly thrown?: Failure | undefined;
 }
 
 /** An event's handler reports that its target is unavailable. */

@@ -11,19 +11,27 @@ import type { Lineage } from '../tasks/lineage.ts';
 
 /** The task's first note has the key, and must not be split. */
 const KEY_MAX = 4096;
-const NAMES = ['topic', 'event', 'pipeline', 'idFrom'];
+const NAMES = ['topic', 'event', 'pipeline', 'idFrom', 'staysOpen', 'repeat'];
 
 /** @throws NonRetryableError that begins with `at` */
 export function parseRequest(
   at: string,
   request: unknown,
   { traceparent, tracestate, priority }: Lineage,
-): { readonly emitted: EmittedEvent; readonly pipeline: string | undefined } {
+): {
+  readonly emitted: EmittedEvent;
+  readonly pipeline: string | undefined;
+  readonly staysOpen: boolean;
+  readonly repeat: number;
+} {
   if (!isRecord(request)) throw new NonRetryableError(`${at}: expected { topic, event }`);
   const unknown = Object.keys(request).find((name) => !NAMES.includes(name) && request[name] !== undefined);
   if (unknown === 'timeoutMs') throw new NonRetryableError(`${at}.timeoutMs: put it beside request`);
   if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
-  const { pipeline } = request;
+  const { pipeline, staysOpen = false, repeat = 0 } = request;
+  if (typeof staysOpen !== 'boolean') throw new NonRetryableError(`${at}.staysOpen: expected true or false`);
+  if (typeof repeat !== 'number' || !Number.isSafeInteger(repeat) || repeat < 0)
+    throw new NonRetryableError(`${at}.repeat: expected a count`);
   if (pipeline !== undefined && typeof pipeline !== 'string')
     throw new NonRetryableError(`${at}.pipeline: expected the name of a pipeline`);
   try {
@@ -34,7 +42,7 @@ export function parseRequest(
       Object.assign(emitted.event, { traceparent }, tracestate && { tracestate });
     if (priority !== undefined && emitted.event.priority === undefined)
       Object.assign(emitted.event, { priority: Number(priority) });
-    return { emitted, pipeline };
+    return { emitted, pipeline, staysOpen, repeat };
   } catch (error) {
     throw new NonRetryableError(messageOf(error));
   }

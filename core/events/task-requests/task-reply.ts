@@ -9,19 +9,19 @@
  * The caller is a pipeline's stored name. An address has no key, because the other key may keep it in its state.
  */
 
-import { keyOfReplyNote } from '../results/earlier-reply.ts';
+import { earlierReply, keyOfReplyNote, replyNoteText } from '../results/earlier-reply.ts';
 import { NonRetryableError } from '../results/failure.ts';
 import { ID_MAX, type Reply, type RequestError, refusalMessage, TASK_REQUEST } from '../results/reply.ts';
 import type { KeyStore } from '../state/key-store.ts';
-import { keyNoteRange, type Note } from '../state/record-format.ts';
-import type { StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
+import { keyNoteRange, type Note, type StoreRecord } from '../state/record-format.ts';
+import type { PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
 
 const NOTE_PREFIX = { reply: 'r/task/', receipt: 'r/later/' };
 const ID_IN_TEXT = new RegExp(String.raw`${TASK_REQUEST}[\w.-]+/([\w-]+)`, 'g');
 /** Any producer can write a `replyid`. */
 const ADDRESS = /^(?!\.{1,2}\/)([\w.-]+)\/([\w-]+)$/;
 /** With these, the other key may have acted, or may still act. The rest say that it has failed or will not try. */
-const UNCERTAIN: readonly RequestError['reason'][] = ['timeout', 'cancelled', 'duplicate'];
+const UNCERTAIN: readonly string[] = ['timeout', 'cancelled', 'duplicate'];
 
 export type ReplyNoteKind = keyof typeof NOTE_PREFIX;
 
@@ -96,9 +96,26 @@ export function notesOf(records: KeyStore, address: TaskAddress): Note[] {
   return [records.noteHead(replyNoteOf(address, 'receipt')), reply, value].filter((note) => note !== null);
 }
 
+/** For the commit of a redrive: the request waits for its handler again, so a receipt replaces the news of its dead letter. */
+export function reopening(records: KeyStore, replyId: string): StoreRecord[] {
+  const address = addressInId(replyId);
+  const note = address && records.note(replyNoteOf(address));
+  if (address === null || note === null || !isOfLetter(note)) return [];
+  const text = replyNoteText(keyOfReplyNote(note), { id: replyId, isLater: true });
+  return [
+    { ...note, type: 'note', name: replyNoteOf(address, 'receipt'), text },
+    { ...note, type: 'note', text: null },
+  ];
+}
+
+/** Whether a reply's note only says that the request, which stays open, has become a dead letter. */
+export function isOfLetter({ text }: Pick<Note, 'text'>): boolean {
+  return earlierReply('', text).error?.letterId !== undefined;
+}
+
 export function afterReply({ request }: Pick<StoredTask, 'request'>, { json = '', error }: Reply): RequestEnd {
   if (error === undefined) return { progress: {}, end: { type: 'done', result: json } };
-  return requestFailure(error.reason, refusalMessage(request?.pipeline ?? '', error));
+  return requestFailure(error.reason, refusalMessage(request?.pipeline ?? '', error), error.cause);
 }
 
 export function afterTimeout({ request, timeoutMs }: StoredTask): RequestEnd {
@@ -106,7 +123,11 @@ export function afterTimeout({ request, timeoutMs }: StoredTask): RequestEnd {
   return requestFailure('timeout', message);
 }
 
-export function requestFailure(code: RequestError['reason'], message: string): RequestEnd {
+export function requestFailure(
+  code: RequestError['reason'] | 'discarded',
+  message: string,
+  cause?: PlainError,
+): RequestEnd {
   const progress = { failure: message, isUncertain: UNCERTAIN.includes(code) };
-  return { progress, end: { type: 'failed', error: { name: 'RequestError', message, code } } };
+  return { progress, end: { type: 'failed', error: { name: 'RequestError', message, code, ...(cause && { cause }) } } };
 }

@@ -47,6 +47,13 @@ export function withoutPriority(lineage: Lineage): Lineage {
   return rest;
 }
 
+/** @param given  the `priority` of a result. An invalid one is ignored, as on an event */
+export function withPriority(lineage: Lineage | undefined, given: unknown): Lineage | undefined {
+  const priority = given === undefined ? null : priorityIn(given);
+  if (priority == null || lineage === undefined) return lineage;
+  return priority === DEFAULT_PRIORITY ? withoutPriority(lineage) : { ...lineage, priority: String(priority) };
+}
+
 /** @param given  the `trace` of a result. An invalid one is ignored, as on an event */
 export function withTrace(lineage: Lineage | undefined, given: unknown): Lineage | undefined {
   const trace = given === undefined ? null : traceOf(propertiesOf(given));

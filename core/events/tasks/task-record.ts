@@ -33,7 +33,7 @@ export interface NewTask {
   /** Orders the tasks of one lineage. */
   readonly order: string;
   /** A request on its way to the commit: which of the result's events it is, and the `pipeline` of its setting. */
-  readonly unsent?: { readonly eventIndex: number; readonly pipeline: string | undefined };
+  readonly unsent?: { readonly eventIndex: number; readonly pipeline: string | undefined; readonly repeat: number };
   /** Set for a request. It never runs, and its `dueMs` is when it times out. */
   readonly request?: SentRequest;
 }
@@ -55,6 +55,8 @@ export interface SentRequest {
 export interface TaskChange {
   readonly name: string;
   readonly task: NewTask | null;
+  /** Instead, redrives the dead letter of its request. */
+  readonly redrives?: true;
   /** For a task from an export: how far it had come, and the text of its second note. */
   readonly imported?: Pick<StoredTask, 'id' | 'attempt' | 'dueMs' | 'isAborted' | 'isUncertain'> & {
     readonly hasEnded: boolean;
@@ -77,6 +79,8 @@ export interface TaskProgress {
   readonly isUncertain?: boolean | undefined;
   /** Since when its target has been unavailable, in wall time. */
   readonly outage?: { readonly sinceMs: number; readonly tries: number } | undefined;
+  /** For a request that stays open: the last dead letter that `onTask` was told of. */
+  readonly letter?: { readonly id: string; readonly isToRedrive?: true };
   /** How often a thread or a process has ended while it ran. */
   readonly crashes?: number | undefined;
   /** Recorded before an attempt that may end the process. */
@@ -111,7 +115,7 @@ export interface PlainError {
 /** A result is JSON, or empty for undefined. */
 export type TaskEnd =
   | { readonly type: 'done'; readonly result: string }
-  | { readonly type: 'failed' | 'cancelled'; readonly error: PlainError };
+  | { readonly type: 'failed' | 'cancelled'; readonly error: PlainError; readonly checkpoint?: string };
 
 /** What `onTask` is called for. */
 export interface EndedTask<Task = Pick<StoredTask, 'id' | 'name' | 'key' | 'attempt' | 'data' | 'isUncertain'>> {

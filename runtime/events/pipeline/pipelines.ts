@@ -102,7 +102,9 @@ export class Pipelines {
 
   /** Use `startPipelines`. @internal */
   constructor(options: PipelinesOptions, seams: Seams, loader: PluginLoader, observeFeed: ObserveFeed) {
-    this.#running = new RunningPipelines(options, seams, loader);
+    this.#running = new RunningPipelines(options, seams, loader, (replier, ids) =>
+      this.#maintenance.redriveRequests(replier, ids),
+    );
     this.#lifecycle = new Lifecycle(this.#running);
     this.#maintenance = new Maintenance(this.#running, this.#lifecycle, options);
     this.keys = new KeyOperations(this.#running);

@@ -14,6 +14,7 @@ import { isAsItCame } from '../../../../core/events/envelope/passed-record.ts';
 import { type RecordJson, recordJsonOf } from '../../../../core/events/envelope/record-json.ts';
 import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
+import { staysOpen } from '../../../../core/events/results/reply.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -190,7 +191,7 @@ interface LetterFacts {
 }
 
 /** The dead letter of a delivery. Timers, redriven events, and what operators emit on time have no offset. */
-export function letterOf({ topic, partition, offset, event }: Delivery, facts: LetterFacts): DeadLetter {
+export function letterOf({ topic, partition, offset, event, replyId }: Delivery, facts: LetterFacts): DeadLetter {
   const { pipeline, attempts, failure, by, partitions, nowMs } = facts;
   const { message } = new PluginError(by.plugin, by.hook, failure.message);
   const cause = { ...by, message, ...(failure.stack === undefined ? {} : { stack: failure.stack }) };
@@ -199,6 +200,7 @@ export function letterOf({ topic, partition, offset, event }: Delivery, facts: L
   const place = {
     partition,
     offset: offset < 0 ? null : offset,
+    ...(staysOpen(replyId) && { replyId }),
     ...(isChosen ? { keepsPartition: true as const } : {}),
   };
   return { pipeline, topic, ...place, event, attempts, time: new Date(nowMs).toISOString(), cause };

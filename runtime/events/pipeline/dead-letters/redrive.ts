@@ -75,6 +75,8 @@ export interface OwnSelection {
   readonly erased?: KeyMatcher;
   /** Only the letters whose events have these ids match. */
   readonly ids?: ReadonlySet<unknown>;
+  /** Only the letters of these open requests match. */
+  readonly replyIds?: ReadonlySet<unknown>;
 }
 
 interface RedriveParts extends ResendParts, OwnSelection {
@@ -190,6 +192,7 @@ class Redrive {
       if (one === null || !names.includes(one.letter.pipeline) || !matches(filter, one.letter)) continue;
       if (this.#parts.erased?.has(one.delivery?.key ?? null) === false) continue;
       if (this.#parts.ids?.has(propertiesOf(one.letter.event).id) === false) continue;
+      if (this.#parts.replyIds?.has(one.letter.replyId) === false) continue;
       this.#counts.matched += 1;
       if (this.#shown.length < this.#shownMax) this.#shown.push(one.letter);
       const isFit = this.#resender.canSend(one.letter);

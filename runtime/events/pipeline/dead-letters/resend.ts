@@ -10,7 +10,10 @@ import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts'
 import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { addressedTo, discardOf, redrivenEvent } from '../../../../core/events/results/redrive.ts';
+import { asRequest, staysOpen } from '../../../../core/events/results/reply.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import { reopening } from '../../../../core/events/task-requests/task-reply.ts';
 import { taskOfEvent } from '../../../../core/events/tasks/task-record.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
@@ -25,6 +28,9 @@ type RedriveIntake = StoreView & Pick<Intake, 'topic' | 'settings' | 'isStarted'
 
 /** Earlier releases gave the dead letter of a timer no partition, so its hook has to tell. */
 const OF_PIPELINE = /^(handler|operator)/;
+
+/** Its event, and the two notes of a request that stays open. */
+const LETTER_RECORDS_MAX = 3;
 
 /** A znode that changes with each redrive, so that the processes which own the partitions look for its events. */
 export function redrivesPath(storedName: string): string {
@@ -70,7 +76,8 @@ export class Resender {
 
   /** How many letters fit into one transaction. */
   get batchMax(): number {
-    return this.#parts.topics.all().reduce((least, { batchMax }) => Math.min(least, batchMax), Infinity);
+    const records = this.#parts.topics.all().reduce((least, { batchMax }) => Math.min(least, batchMax), Infinity);
+    return Math.max(1, Math.floor(records / LETTER_RECORDS_MAX));
   }
 
   canSend(letter: DeadLetter): boolean {
@@ -90,7 +97,7 @@ export class Resender {
       if (topic.canPrepare) publishes.push({ topic, events: [event] });
       else await topic.publish([event], signal);
     }
-    const records = waiting.flatMap((one) => one.records);
+    const records = [...waiting.flatMap((one) => one.records), ...(await this.#reopen(letters))];
     const isJoint = publishes.length + records.length > 0 && subscription?.isTransactional === true;
     const write = (stored: readonly TopicEvents[]): Promise<void> => {
       const notice = stored.map(
@@ -101,6 +108,15 @@ export class Resender {
     await (intake === null || records.length === 0 ? write([]) : intake.store.mirror.commit(records, write));
     if (waiting.length > 0) await intake?.takeRedriven(waiting);
     if (!isJoint) await subscription?.settle(settles);
+  }
+
+  async #reopen(letters: readonly DeadLetter[]): Promise<readonly StoreRecord[]> {
+    const store = this.#parts.intake?.store;
+    const ids = letters.flatMap(({ replyId, topic }) =>
+      (this.#to ?? topic) === topic && staysOpen(replyId) ? replyId : [],
+    );
+    if (this.#discards || ids.length === 0 || store === undefined) return [];
+    return await store.query(() => store.mirror.read((records) => ids.flatMap((id) => reopening(records, id))));
   }
 
   async #route(letters: readonly DeadLetter[], found: readonly Delivery[]) {
@@ -122,9 +138,17 @@ export class Resender {
       if (encoded !== null || this.#discards) continue;
       const topic = topics.named(this.#to ?? letter.topic);
       const isOwn = topic.name === letter.topic && hasFailedHere(letter);
-      published.push({ topic, event: isOwn ? addressedTo(storedName, topic.name, event) : event });
+      published.push({
+        topic,
+        event: isOwn ? addressedTo(storedName, topic.name, this.#asRequest(event, letter)) : event,
+      });
     }
     return { waiting, published };
+  }
+
+  #asRequest(event: CloudEvent, { replyId }: DeadLetter): CloudEvent {
+    const { intake } = this.#parts;
+    return intake !== null && staysOpen(replyId) ? asRequest(event, intake.settings.replyTopic, replyId) : event;
   }
 
   /** A handler that no longer has state or tasks could not take it. Nor could another topic take an outcome: its result is here. */
@@ -171,6 +195,7 @@ export class Resender {
       offset: -1,
       key,
       event,
+      ...(staysOpen(letter.replyId) && { replyId: letter.replyId }),
     };
     // What the schema has refused was never decoded, and the schema may have been corrected since.
     const [delivery = plain] = letter.cause.hook === 'schema' && this.#edited === null ? await topic.read([plain]) : [];

@@ -54,6 +54,7 @@ import type { StateMirror } from '../state/state-mirror.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 
 const NOTHING = Object.freeze({});
+const WITHDRAWN = 'its caller has withdrawn the request';
 
 /** How to release poison events: retry them, or give up on them. */
 export type ReleaseMode = (typeof RELEASE_MODES)[number];
@@ -72,6 +73,7 @@ interface FailOptions {
   readonly by?: StepName | undefined;
   /** The event ends the process. `onFailure` is not called, because it may be the cause. */
   readonly isCrash?: boolean;
+  readonly thrown?: Failure;
 }
 
 interface ExecutorOptions {
@@ -95,6 +97,8 @@ interface ExecutorOptions {
   readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
   /** Finds what an outcome stands for. Absent if the handler has no tasks: their outcomes then stay in the store. */
   readonly tasks?: { find(outcome: PendingEvent): EndedTask | null } | undefined;
+  /** Whether a request's caller has withdrawn it. Undefined: that is not known yet. */
+  readonly isWithdrawn?: ((delivery: Delivery) => boolean | undefined) | undefined;
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   readonly seams: Seams;
@@ -162,6 +166,16 @@ export class Executor implements RunSource, CommitListener {
         this.#dropDuplicate(next);
         continue;
       }
+      const isWithdrawn = this.#isWithdrawn(next);
+      if (isWithdrawn === undefined) return null;
+      if (isWithdrawn) {
+        this.#causes.warn(`event ${next.delivery.event.id} is not handled`, {
+          ...this.#options.step,
+          message: WITHDRAWN,
+        });
+        this.#drop(this.#scheduler.takeRun(1, this.#now), 'cancelled', refusal(next.delivery, 'cancelled', WITHDRAWN));
+        continue;
+      }
       // A reload may have removed `onFailure`.
       if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
       const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
@@ -187,7 +201,7 @@ export class Executor implements RunSource, CommitListener {
     return this.#noteStart(batch);
   }
 
-  /** Adds a run to `taken`. It ends before a duplicate, which `peek` finds next. */
+  /** Adds a run to `taken`. It ends before a duplicate or a withdrawn request, which `peek` finds next. */
   #takeRun(max: number, taken: PendingEvent[]): readonly PendingEvent[] {
     const second = taken.length + 1;
     this.#scheduler.takeRun(max, this.#now, taken);
@@ -195,8 +209,14 @@ export class Executor implements RunSource, CommitListener {
       const event = taken[at];
       if (event?.delivery.fingerprint !== undefined && !this.#options.store.attempt(() => !this.#isDuplicate(event)))
         this.#putBack(taken.splice(at));
+      else if (event !== undefined && this.#isWithdrawn(event) !== false) this.#putBack(taken.splice(at));
     }
     return taken;
+  }
+
+  #isWithdrawn({ delivery }: PendingEvent): boolean | undefined {
+    const { isWithdrawn } = this.#options;
+    return delivery.replyId === undefined || isWithdrawn === undefined ? false : isWithdrawn(delivery);
   }
 
   #isDuplicate(event: PendingEvent): boolean {
@@ -299,7 +319,7 @@ export class Executor implements RunSource, CommitListener {
     this.outage = failure.isUnavailable === true ? failure.message : null;
     if (shared !== null) shared.onFailed(failure, this.activeMs);
     else if (mayPause) this.#pauseTenant(events, failure);
-    this.#fail(events, failure, { by });
+    this.#fail(events, failure, { by, thrown });
   }
 
   #pauseTenant(events: readonly PendingEvent[], failure: Failure): void {
@@ -416,7 +436,7 @@ export class Executor implements RunSource, CommitListener {
 
   // 4. Failure: retry, park, dead-letter or skip
 
-  #fail(events: readonly PendingEvent[], failure: Failure, { by, isCrash }: FailOptions = {}): void {
+  #fail(events: readonly PendingEvent[], failure: Failure, { by, isCrash, thrown }: FailOptions = {}): void {
     const { policy, seams } = this.#options;
     const now = instantOf(seams.clock);
     for (const event of events) {
@@ -448,7 +468,7 @@ export class Executor implements RunSource, CommitListener {
       else if (decision.type === 'park' || decision.type === 'stop')
         this.#park(event, decision.type, this.#letterOf(event, failure, by));
       else {
-        const givenUp = givenUpBy(decision.type, this.#letterOf(event, failure, by), failure.message);
+        const givenUp = { ...givenUpBy(decision.type, this.#letterOf(event, failure, by), failure.message), thrown };
         if (isCrash || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
       }
     }
@@ -531,7 +551,7 @@ export class Executor implements RunSource, CommitListener {
       this.#commit({
         type: 'given-up',
         events: [event],
-        result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result),
+        result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result, causeOf(givenUp)),
         record: hasResult
           ? ofOnFailure.record
           : this.#withoutTimer(event, givenUp.fate === 'skipped' ? 'gone' : 'dead'),
@@ -605,6 +625,10 @@ export class Executor implements RunSource, CommitListener {
       for (const release of releases) release();
     };
   }
+}
+
+function causeOf({ thrown }: GivenUp): object | undefined {
+  return thrown && { ...thrown, name: thrown.retryable ? 'Error' : 'NonRetryableError' };
 }
 
 function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: string): GivenUp {

@@ -29,7 +29,7 @@ import {
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
 import { isSet, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
-import { lineageOf, withTrace } from '../../../../core/events/tasks/lineage.ts';
+import { lineageOf, withPriority, withTrace } from '../../../../core/events/tasks/lineage.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Clock, Handling, TaskHandler, Timer } from '../../../../core/hooks/steps.ts';
@@ -266,12 +266,13 @@ function callWithState(
       const keepsState = propertiesOf(returned).state === undefined;
       // Parsed again: what the handler has done to its copy must not reach the record.
       const kept = keepsState && typeof before.state === 'object' ? parseKeyRecord(text) : before;
+      const { trace, priority } = propertiesOf(returned);
       const called = {
         text,
         record: recordAfter(kept, timer, handling, returned),
         hasOnTimer,
         key,
-        lineage: declares?.tasks ? withTrace(lineage, propertiesOf(returned).trace) : lineage,
+        lineage: declares?.tasks ? withPriority(withTrace(lineage, trace), priority) : lineage,
         declares,
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),

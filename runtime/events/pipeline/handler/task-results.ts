@@ -2,6 +2,7 @@
 
 import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
+import { STAYS_OPEN } from '../../../../core/events/results/reply.ts';
 import { errorFrom, taskChangesOf } from '../../../../core/events/results/task-changes.ts';
 import { checkKeyLength } from '../../../../core/events/state/state-pages.ts';
 import { parseRequest } from '../../../../core/events/task-requests/request-setting.ts';
@@ -28,7 +29,8 @@ export function outcomeOf({ task, end }: EndedTask): TaskOutcome {
   const { id, name, key, attempt, isUncertain = false } = task;
   const data = valueIn(task.data);
   if (end.type === 'done') return { id, name, key, attempt, data, result: valueIn(end.result) };
-  return { id, name, key, attempt, data, error: Object.assign(errorFrom(end.error), { isUncertain }) };
+  const error = Object.assign(errorFrom(end.error), { isUncertain });
+  return { id, name, key, attempt, data, error, ...(end.checkpoint && { checkpoint: valueIn(end.checkpoint) }) };
 }
 
 /** A handler may do without `onTask`, but not lose a failure that way. */
@@ -60,8 +62,12 @@ export function withTasks(
     checkKeyLength(call.key);
     const task = { id: deriveId(pipeline, cause, 'task', name), lineage, order: nextOrder(clock) };
     if (request === undefined) return task;
-    const { emitted, pipeline: wanted } = parseRequest(`tasks.${name}.request`, request, lineage);
-    return { ...task, unsent: { eventIndex: events.push(emitted) - 1, pipeline: wanted } };
+    const { emitted, staysOpen, ...sending } = parseRequest(`tasks.${name}.request`, request, lineage);
+    return {
+      ...task,
+      id: staysOpen ? task.id + STAYS_OPEN : task.id,
+      unsent: { eventIndex: events.push(emitted) - 1, ...sending },
+    };
   });
   if (handler.runTask === undefined && tasks.some(({ task }) => task !== null && !task.unsent && !task.request))
     throw new NonRetryableError('the handler starts a task, but has no runTask');

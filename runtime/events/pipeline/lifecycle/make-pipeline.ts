@@ -84,6 +84,7 @@ export interface PipelineServices {
   ) => Promise<Topic>;
   readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
   readonly requests: Requests;
+  readonly redriveRequests: RequestPeers['redrive'];
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   readonly pauses: Pauses;
@@ -383,11 +384,12 @@ async function makeSink(
   return { sink, states: known, ready };
 }
 
-function peersOf({ requests, znodes, watch }: PipelineServices): RequestPeers {
+function peersOf({ requests, redriveRequests, znodes, watch }: PipelineServices): RequestPeers {
   return {
     all: () => requests.sinks(),
     stagesOf: (pipeline) => requests.sinksOf(pipeline).map(({ intake }) => intake),
     replierOf: (topic, wanted) => requests.replierForTask(topic, wanted),
+    redrive: redriveRequests,
     isKnown: async (pipeline) => (await znodes.read(`/threadkeeper/pipelines/${pipeline}`)) !== null,
     watch,
   };

@@ -87,7 +87,12 @@ export class RunningPipelines {
   #backlog: 'handle' | 'keep' = 'handle';
   #runs = 0;
 
-  constructor(options: RunningOptions, seams: Seams, loader: PluginLoader) {
+  constructor(
+    options: RunningOptions,
+    seams: Seams,
+    loader: PluginLoader,
+    redriveRequests: PipelineServices['redriveRequests'],
+  ) {
     this.loader = loader;
     this.catalog = options.catalog ?? NO_CATALOG;
     this.origin = options.origin ?? 'configuration';
@@ -117,6 +122,7 @@ export class RunningPipelines {
         options.onPublished?.(topic, events);
       },
       topics,
+      redriveRequests,
       requests: new Requests({
         pipelines: () => this.checked.pipelines,
         openTopic: (of, name) => this.services.openTopic(of, name, 'replies'),

@@ -95,6 +95,15 @@ export class Maintenance {
     return await this.#running.lock.redrive(name, () => this.#redrive(options, selection));
   }
 
+  /** @param replier  a stored name */
+  async redriveRequests(replier: string, replyIds: ReadonlySet<unknown>): Promise<void> {
+    const sinks = this.#running.services.requests.sinksOf(replier);
+    if (sinks.length === 0) throw new RangeError(`pipeline ${replier} is not running`);
+    for (const { name, intake } of this.#running.all())
+      if (sinks.some((sink) => sink.intake === intake))
+        await this.redrive({ pipeline: name, limit: replyIds.size }, { replyIds });
+  }
+
   async discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
     await this.redrive({ pipeline, filter: { type: TIMER_EVENT }, discards: true }, { ids }).catch((error: unknown) =>
       this.#running.services.seams.log.warn(

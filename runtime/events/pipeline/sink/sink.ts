@@ -49,6 +49,7 @@ import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
 import type { RequestPeers } from '../task-requests/request-peers.ts';
 import { StoredReplies } from '../task-requests/stored-replies.ts';
 import { TaskRequests } from '../task-requests/task-requests.ts';
+import { WITHDRAWALS, withdrawalCheck } from '../task-requests/withdrawals.ts';
 import { taskCountsOf, taskStatusOf, UNDECLARED } from '../tasks/task-status.ts';
 import { Tasks } from '../tasks/tasks.ts';
 import { fairnessOf } from '../tenants/fairness.ts';
@@ -153,7 +154,7 @@ export class Sink implements IntakeReader {
     this.requests = this.tasks && new TaskRequests({ ...common, isPaused, tasks: this.tasks, replies: this.replies });
     const address = (commit: Commit): void => this.requests?.address(commit);
     const parts = [
-      ...(this.tasks === null ? [] : [options.limiters.taskCheck]),
+      ...(this.tasks === null ? [] : [options.limiters.taskCheck, WITHDRAWALS]),
       keyRecords(store),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),
@@ -178,6 +179,8 @@ export class Sink implements IntakeReader {
       duplicates,
       timeline: options.timeline,
       tasks: this.tasks ?? undefined,
+      // A handler with tasks hears the cancel in time, and needs the request to make sense of it.
+      isWithdrawn: this.tasks === null ? withdrawalCheck(options.peers, onChange) : undefined,
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
       seams,
       onChange,

@@ -8,7 +8,7 @@
  */
 
 import { earlierReply, replyNoteText } from '../../../../core/events/results/earlier-reply.ts';
-import { REPLY_MAX, type Reply } from '../../../../core/events/results/reply.ts';
+import { REPLY_MAX, type Reply, staysOpen } from '../../../../core/events/results/reply.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { pieceNamesOf } from '../../../../core/events/state/large-notes.ts';
 import { NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
@@ -16,6 +16,7 @@ import {
   addressInId,
   addressInNote,
   callersIn,
+  isOfLetter,
   notesAfter,
   notesOf,
   type ReplyNoteKind,
@@ -40,6 +41,8 @@ import type { RequestPeers } from './request-peers.ts';
 const PAGE = 500;
 /** Each open request makes the sweeps of receipts rarer by so much. */
 const RECEIPT_PAUSE_MS = 100;
+/** Each request that waits for a redrive makes all sweeps rarer by so much. */
+const HELD_PAUSE_MS = 5;
 /** A receipt, a reply, and its value in pieces. */
 const REQUEST_RECORDS_MAX = 20;
 /** Sweeps get rarer while no new reply comes. */
@@ -64,6 +67,8 @@ export class StoredReplies implements CommitPart {
   #sweep: 'idle' | 'running' | 'again' = 'idle';
   /** The elapsed time from which a sweep also reads the receipts. Most of them go with their replies. */
   #receiptsMs = 0;
+  /** How many requests the last sweep has found waiting for a redrive. */
+  #held = 0;
   #isFollowing = false;
 
   constructor(options: StoredRepliesOptions) {
@@ -88,13 +93,15 @@ export class StoredReplies implements CommitPart {
 
   addRecords({ events, result: { replies } }: Commit, draft: Draft): void {
     if (replies === undefined) return;
-    for (const reply of replies) {
-      const address = addressInId(reply.id);
+    for (const given of replies) {
+      const address = addressInId(given.id);
+      const first = address && draft.noteOf(replyNoteOf(address));
       // The first reply counts.
-      if (address === null || draft.noteOf(replyNoteOf(address)) !== null) continue;
+      if (address === null || (first !== null && !isOfLetter(first))) continue;
+      const reply = this.#withLetterId(given, draft);
       const { key = null } =
         (events.find(({ delivery }) => delivery.replyId === reply.id) ?? events[0])?.delivery ?? {};
-      const { partition } = addressOf(events);
+      const { partition } = first ?? addressOf(events);
       const add = (name: string, text: string) => draft.add({ type: 'note', partition, name, text, expiresMs: NEVER });
       const isLarge = (reply.json?.length ?? 0) > REPLY_MAX;
       const name = replyNoteOf(address, reply.isLater ? 'receipt' : 'reply');
@@ -103,6 +110,12 @@ export class StoredReplies implements CommitPart {
       if (isLarge) add(valueNoteOf({ name, text }), replyNoteText(key, reply));
       add(name, text);
     }
+  }
+
+  #withLetterId(reply: Reply, { nowMs }: Draft): Reply {
+    if (reply.error?.reason !== 'dead-letter' || !staysOpen(reply.id)) return reply;
+    const parts = [nowMs, this.#options.seams.random() * 2 ** 48];
+    return { ...reply, error: { ...reply.error, letterId: parts.map((one) => Math.floor(one).toString(36)).join('') } };
   }
 
   /** The committed reply. Null before its commit, and while the store is loading. */
@@ -177,7 +190,7 @@ export class StoredReplies implements CommitPart {
     this.#stopTimer?.();
     if (signal.aborted) return;
     this.#sweeps = sweeps;
-    this.#stopTimer = startTimer(backoffMs(SWEEP, sweeps + 1), () => {
+    this.#stopTimer = startTimer(backoffMs(SWEEP, sweeps + 1) + this.#held * HELD_PAUSE_MS, () => {
       this.#stopTimer = null;
       this.sweep();
     });
@@ -196,6 +209,7 @@ export class StoredReplies implements CommitPart {
       kinds.push('receipt');
     }
     this.#sweep = 'running';
+    this.#held = 0;
     // It fails if a pipeline closes or the ensemble is away. The next sweep repeats it.
     for (const kind of kinds) await Promise.allSettled(callers(kind).map((caller) => this.#sweepOf(caller, kind)));
     const isOver = this.#sweep === 'running';
@@ -215,6 +229,7 @@ export class StoredReplies implements CommitPart {
       if (kind === 'receipt') this.#receiptsMs += awaited.length * RECEIPT_PAUSE_MS;
       else for (const { taskId } of awaited) caller?.requests?.lookFor(taskId);
       await caller?.requests?.untilLooked();
+      if (kind === 'reply') this.#held += awaited.filter((one) => this.replyTo(one)?.error?.letterId).length;
       await this.#remove(page.filter((one) => !awaited.includes(one)));
       last = page[this.#page - 1];
     }

@@ -33,6 +33,7 @@ import type { Intake } from '../intake/intake.ts';
 import { taskCountsOf } from '../tasks/task-status.ts';
 import type { Tasks } from '../tasks/tasks.ts';
 import type { Topics } from '../topics/topics.ts';
+import { HeldRequests } from './held-requests.ts';
 import { LostRequests } from './lost-requests.ts';
 import { OldRequests } from './old-requests.ts';
 import type { RequestPeer, RequestPeers } from './request-peers.ts';
@@ -45,7 +46,7 @@ const LOAD_WAIT_MS = 30_000;
 
 interface TaskRequestsOptions {
   readonly intake: Pick<Intake, 'store' | 'pipeline' | 'partitionOf'>;
-  readonly tasks: Pick<Tasks, 'attempts' | 'outcomes' | 'mayEnd' | 'overdueRequests'>;
+  readonly tasks: Pick<Tasks, 'attempts' | 'outcomes' | 'mayEnd' | 'overdueRequests' | 'records'>;
   readonly replies: StoredReplies;
   readonly peers: RequestPeers;
   readonly topics: Topics;
@@ -65,11 +66,13 @@ export class TaskRequests {
   #watches: HandlerWatches | null = null;
   readonly #old: OldRequests;
   readonly #lost: LostRequests;
+  readonly #held: HeldRequests;
 
   constructor(options: TaskRequestsOptions) {
     this.#options = options;
     this.#old = new OldRequests(options);
     this.#lost = new LostRequests(options);
+    this.#held = new HeldRequests({ ...options, lookFor: (taskId) => this.lookFor(taskId) });
     const stop = options.intake.store.listen({ onRecord: (record) => this.#onRecord(record) });
     const close = (): void => {
       stop();
@@ -112,7 +115,9 @@ export class TaskRequests {
         `topic ${topic} can lose the event, so the task needs a timeoutMs. Or use the propagator log`,
       );
     const replyId = taskReplyId({ caller, taskId: task.id });
-    events[unsent.eventIndex] = { topic, event: asRequest(event, replyTopicOf(pipeline), replyId) };
+    const { repeat } = unsent;
+    const sent = repeat === 0 ? event : { ...event, id: `${event.id}~a${repeat}`, redriveof: String(event.id) };
+    events[unsent.eventIndex] = { topic, event: asRequest(sent, replyTopicOf(pipeline), replyId) };
     const key = event.partitionkey == null ? null : String(event.partitionkey);
     const partitions = topics.named(topic).propagator.partitionCount() ?? 0;
     const request = { caller, pipeline, topic, key, partitions, sentMs: Math.floor(seams.clock.now()) };
@@ -207,10 +212,13 @@ export class TaskRequests {
       const task = this.#taskOf(taskId);
       if (task?.request !== undefined && tasks.mayEnd(task)) {
         const stores = [...this.#repliersNamed(task.request.pipeline).map((peer) => peer.replies), replies];
-        const reply = stores.map((one) => one.replyTo({ caller: intake.pipeline, taskId })).find(Boolean);
+        const found = stores.flatMap((one) => one.replyTo({ caller: intake.pipeline, taskId }) ?? []);
+        const reply = found.find(({ error }) => error?.letterId === undefined);
         if (reply) tasks.attempts.conclude(task, afterReply(task, reply));
         else if (otherwise === 'timeout') tasks.attempts.conclude(task, afterTimeout(task));
+        else if (found[0]) this.#held.onLetter(task, found[0]);
       }
+      this.#held.onLooked(taskId);
       this.#looks.delete(taskId);
     }
   }

@@ -75,8 +75,10 @@ export class TaskOutcomes implements CommitPart {
   }
 
   /** Gives a ready task its outcome. Nothing changes that afterwards, unless it is lost before its commit. */
-  end(ready: StoredTask, { progress, end }: Required<TaskVerdict>): void {
-    const { clock } = this.#options;
+  end(ready: StoredTask, { progress, end: given }: Required<TaskVerdict>): void {
+    const { clock, records } = this.#options;
+    const checkpoint = given.type === 'failed' && records.checkpointOf(ready);
+    const end = checkpoint ? { ...given, checkpoint } : given;
     const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
     // After a crash it is committed first, because `onTask` may have been the cause.
     const pending = ready.started === undefined ? this.offer(task) : null;
@@ -185,5 +187,5 @@ function takenBy({ type, events: [first] }: Commit): ReturnType<typeof taskOfEve
 }
 
 function charsOf({ end }: EndedTask): number {
-  return end.type === 'done' ? end.result.length : 0;
+  return end.type === 'done' ? end.result.length : (end.checkpoint?.length ?? 0);
 }

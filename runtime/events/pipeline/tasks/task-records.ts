@@ -4,6 +4,7 @@
  */
 
 import { NEVER } from '../../../../core/events/state/record-format.ts';
+import type { RequestEnd } from '../../../../core/events/task-requests/task-reply.ts';
 import { orderText, withoutPriority } from '../../../../core/events/tasks/lineage.ts';
 import {
   type EndedTask,
@@ -65,6 +66,11 @@ export class TaskRecords implements CommitPart {
   /** Its committed checkpoint or end; empty if it has none. */
   valueOf({ ref, hasValue }: StoredTask): string {
     return (hasValue && this.#intake.store.noteOf(valueNameOf(ref))?.text) || '';
+  }
+
+  /** Also one from its current attempt. */
+  checkpointOf(task: StoredTask): string | undefined {
+    return this.#intake.store.mirror.attempt(() => this.valueOf({ ...task, hasValue: true }));
   }
 
   countOf({ result }: Commit): number {
@@ -145,6 +151,20 @@ export class TaskRecords implements CommitPart {
     put({ ...task, status, hasValue: true }, draft);
   }
 
+  /** Tells `onTask` of an open request's dead letter, with the outcome of a task that is stored as ended. */
+  reportLetter(stored: StoredTask, letterId: string, { progress, end }: RequestEnd, draft: Draft): void {
+    if (stored.letter?.id === letterId || stored.isAborted) return;
+    const { key, home: partition, data, lineage, order } = stored;
+    const id = `${stored.id}-${letterId}`;
+    const imported = { id, attempt: 1, dueMs: 0, hasEnded: true, value: endText(end) };
+    put({ ...stored, ...progress, letter: { id: letterId } }, draft);
+    this.#change(
+      { key, partition },
+      { name: `${stored.name}#dead-letter`, task: { id, data, lineage, order }, imported },
+      draft,
+    );
+  }
+
   /** Its outcome is handled, or is a dead letter. */
   take(task: StoredTask, status: 'dead' | 'taken', draft: Draft): void {
     if (status === 'dead') return put({ ...task, status }, draft);
@@ -153,7 +173,11 @@ export class TaskRecords implements CommitPart {
   }
 
   /** Only the last task of a name can still need an abort. */
-  #change({ key, partition }: ReturnType<typeof addressOf>, { name, task, imported }: TaskChange, draft: Draft): void {
+  #change(
+    { key, partition }: ReturnType<typeof addressOf>,
+    { name, task, imported, redrives }: TaskChange,
+    draft: Draft,
+  ): void {
     const range = refRange(key, name);
     // Repeating an import does no harm.
     if (imported && this.#intake.store.notes({ ...range, limit: 100 }).some((one) => taskIn(one)?.id === imported.id))
@@ -164,6 +188,8 @@ export class TaskRecords implements CommitPart {
       this.#intake.store.mirror.read((records) => records.noteNames({ ...range, limit: 1, reverse: true }))[0];
     const last = lastRef === undefined ? null : this.read(lastRef, draft);
     const replaces = last !== null && isOpen(last);
+    if (redrives && replaces && last.letter) put({ ...last, letter: { ...last.letter, isToRedrive: true } }, draft);
+    if (redrives) return;
     if (replaces && imported?.hasEnded)
       throw new RangeError(`another task ${name} has not ended, so this one cannot be imported`);
     if (replaces && !last.isAborted) put({ ...last, isAborted: true }, draft);

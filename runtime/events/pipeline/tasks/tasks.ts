@@ -176,6 +176,10 @@ export class Tasks {
     return this.#erasing?.has(outcome.delivery.key) ? null : this.outcomes.find(outcome);
   }
 
+  get records(): Pick<TaskRecords, 'write' | 'reportLetter'> {
+    return this.#records;
+  }
+
   /** Whether a request can get its outcome here and now. */
   mayEnd({ status, isAborted, home, key, ref }: StoredTask): boolean {
     return status === 'ready' && !isAborted && this.#isOwn(home) && !this.#erasing?.has(key) && !this.outcomes.has(ref);
