@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { afterEach, beforeEach, mock, test } from 'node:test';
 import { UnavailableError } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from 'threadkeeper/testing';
+import { retryRun, type WorkflowRun } from 'threadkeeper/workflow';
 import { orderConfig } from './config.ts';
 import { bank, warehouse } from './services.ts';
 import { orders } from './topics.ts';
@@ -71,12 +72,15 @@ test('a repeated start gets the first result, and repeats no step', async () => 
   assert.deepEqual(calls, ['reserve', 'charge', 'ship']);
 });
 
-test('if shipping hangs, the customer is refunded', async () => {
+test('if shipping hangs, the order is held until you retry it', async () => {
   const ship = mock.method(warehouse, 'ship', () => new Promise(() => {}));
   await shop.publish(orders, placed);
   await send('approved');
   await shop.advance(2 * HOUR);
-  await assert.rejects(result(), { reason: 'failed', message: /step "ship" failed/ });
+  assert.equal((await shop.stateOf<WorkflowRun>('orders', 'o1'))?.status, 'held');
   assert.equal(ship.mock.callCount(), 10);
-  assert.deepEqual([calls, shop.deadLetters()], [['reserve', 'charge', 'refund', 'release'], []]);
+  ship.mock.restore();
+  await retryRun(shop, 'orders', 'o1');
+  await result();
+  assert.deepEqual([calls, shop.deadLetters()], [['reserve', 'charge', 'ship'], []]);
 });

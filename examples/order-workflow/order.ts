@@ -10,15 +10,16 @@ const DAY = 86_400_000;
 
 export default defineWorkflow({
   name: 'order',
+  version: 1,
   topic: orders,
   startOn: 'placed',
   cancelOn: 'cancelled',
   options: z.object({ graceMs: z.number() }),
-  async run({ data }, { key, options, step, sleep, waitFor }) {
+  async run({ data }, { key, options, step, sleep, waitFor, race }) {
     await step('reserve', () => warehouse.reserve(key, data), { undo: () => warehouse.release(key) });
     await step('charge', ({ id }) => bank.charge(id, data), { undo: (_receipt, { stepId }) => bank.refund(stepId) });
-    const approval = await waitFor('approved', { timeoutMs: 3 * DAY });
-    if (approval === undefined) throw new NonRetryableError('not approved in time');
+    const { winner } = await race({ approved: () => waitFor('approved'), late: () => sleep('deadline', 3 * DAY) });
+    if (winner === 'late') throw new NonRetryableError('not approved in time');
     await sleep('grace', options.graceMs);
     return await step('ship', ({ signal }) => warehouse.ship(key, signal), { attempts: 10 });
   },

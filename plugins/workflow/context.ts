@@ -44,6 +44,8 @@ export interface StepRetry {
   readonly unavailableMs?: number | undefined;
   /** Limits each attempt, up to a day. Default: the handler's `timeoutMs` (30 seconds). */
   readonly timeoutMs?: number | undefined;
+  /** After the last attempt, the run is held until you retry it. With `throw`, `run` gets a `StepError`, for a fallback. */
+  readonly onExhausted?: 'hold' | 'throw' | undefined;
 }
 
 /** The options of `step`. */
@@ -60,7 +62,9 @@ export interface StepOptions<Result = unknown> extends StepRetry {
 }
 
 /** The options of `call`. */
-export interface CallOptions {
+export interface CallOptions<Reply = unknown> extends Pick<StepRetry, 'onExhausted'> {
+  /** As for a step. `stepId` is the attribute `workflowstep` of the call's event. */
+  undo?(reply: Reply | undefined, call: StepCall & { readonly stepId: string }): unknown;
   /** If the run fails or is cancelled before the reply, the child's key gets an event of this type. */
   readonly cancelWith?: string | undefined;
   /** Default: no limit. A `memory` topic needs one. */
@@ -85,7 +89,7 @@ export interface WorkflowContext<Options = undefined> {
   readonly key: string;
   /** The handler's `options` from the configuration. */
   readonly options: Options;
-  /** Calls `action` until it succeeds, and stores its result as JSON. After the last attempt, it throws a `StepError`. */
+  /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
   step<Result>(
     name: string,
     action: (call: StepCall) => Result | PromiseLike<Result>,
@@ -107,9 +111,9 @@ export interface WorkflowContext<Options = undefined> {
   emit<Topic extends TopicRef>(name: string, topic: Topic, event: EventInitOf<NoInfer<Topic>>): void;
 }
 
-/** The second argument of `run`. */
+/** `FullContext` without `race`, `show` and `version`. */
 export interface RunContext<Options = undefined> extends WorkflowContext<Options> {
-  /** Calls `action` until it succeeds, and stores its result as JSON. After the last attempt, it throws a `StepError`. */
+  /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
   step<Result>(
     name: string,
     action: (call: StepContext) => Result | PromiseLike<Result>,
@@ -122,7 +126,7 @@ export interface RunContext<Options = undefined> extends WorkflowContext<Options
     name: string,
     topic: Topic,
     event: EventInitOf<NoInfer<Topic>>,
-    options?: CallOptions,
+    options?: CallOptions<ReplyOf<NoInfer<Topic>>>,
   ): Promise<ReplyOf<Topic>>;
   /**
    * Calls `each` for every item, `concurrency` (10) at a time, and resolves with the results in order. After a failure it
@@ -139,8 +143,23 @@ export interface RunContext<Options = undefined> extends WorkflowContext<Options
   readonly log: PluginLog;
 }
 
+/** What `race` resolves with: the name of the branch that settled first, and its value. */
+export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>> = {
+  [Name in keyof Branches]: { readonly winner: Name; readonly value: Awaited<ReturnType<Branches[Name]>> };
+}[keyof Branches];
+
+/** The second argument of `run`. */
+export interface FullContext<Options = undefined> extends RunContext<Options> {
+  /** The workflow's `version` when this run began, or 0. */
+  readonly version: number;
+  /** Runs all branches, and settles like the first that does. The others are stopped, as by a cancel, but not undone. */
+  race<Branches extends Readonly<Record<string, () => unknown>>>(branches: Branches): Promise<RaceResult<Branches>>;
+  /** Stores JSON as the run's `shown`, for `stateOf` and the web page. */
+  show(json: unknown): void;
+}
+
 /**
- * A step has failed its last attempt, or a call has failed. It has the message, `code` and causes of the original error. Write
+ * A step or a call has failed for good. It has the message, `code` and causes of the original error. Write
  * `StepError<number>` for a library with numeric codes. After `instanceof`, you can compare `code` with either type.
  */
 export class StepError<Code extends string | number = string> extends Error {

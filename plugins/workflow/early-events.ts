@@ -1,6 +1,6 @@
 /** The events that a key keeps until a `waitFor` takes them: how many, and for how long. */
 
-import { type CloudEvent, NonRetryableError } from '../../core/hooks/index.ts';
+import { type CloudEvent, type Handling, NonRetryableError } from '../../core/hooks/index.ts';
 import { RUN_MAX, type Run, type StoredEvent } from './run.ts';
 import type { Turn } from './turn.ts';
 import { copyOf } from './values.ts';
@@ -20,7 +20,9 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   const max = limitsOf(run);
   turn.event = early;
   if (run.head.status === 'running') await turn.proceed();
-  else expireEarlyEvents(turn);
+  else if (run.head.status === 'not-started') expireEarlyEvents(turn);
+  if ((run.head.undoing ?? run.head.status) === 'failed' && run.early.has(early.number) && !run.isVersioned)
+    warn(`kept ${type}`, `event ${type} is kept for a retry: the run has failed`);
   if (event.type === workflow.cancelOn)
     warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);
   if (!run.early.has(early.number) || (run.early.size <= max.events && run.head.bytes <= max.bytes)) return;
@@ -40,7 +42,7 @@ export function keepEvent(run: Run, event: CloudEvent, storedAtMs: number): Stor
 }
 
 function limitsOf({ head }: Run): { readonly events: number; readonly bytes: number } {
-  return head.status === 'running' ? { events: RUNNING_MAX, bytes: RUN_MAX.bytes } : NOT_STARTED_MAX;
+  return head.status !== 'not-started' ? { events: RUNNING_MAX, bytes: RUN_MAX.bytes } : NOT_STARTED_MAX;
 }
 
 /** For a key without a run. Sets the timer for the next one. */
@@ -73,4 +75,9 @@ function drop({ run, cached }: Turn, early: StoredEvent): void {
   const why = type === workflow.cancelOn ? 'a cancel counts for an hour at most' : 'no run has started within keepMs';
   run.removeEarly(early);
   warn(`expired ${type}`, `early event ${JSON.stringify(type)} is dropped: ${why}`);
+}
+
+/** A topic in memory has no records, and so no timestamps. */
+export function storedAtMsOf({ timeMs, event }: Handling, nowMs: number): number {
+  return Math.min(nowMs, timeMs ?? (Date.parse(event.time ?? '') || nowMs));
 }

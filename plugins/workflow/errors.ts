@@ -5,6 +5,8 @@ import { StepError } from './context.ts';
 import { type ErrorRecord, labelOf, type StepRecord } from './run-state.ts';
 
 const ERROR_MAX = 500;
+const STACK_MAX = 2000;
+const CAUSES_MAX = 5;
 export const USAGE_CODE = 'invalid-use';
 
 /** The workflow uses its context wrongly, so a retry cannot help. */
@@ -15,33 +17,39 @@ export class UsageError extends NonRetryableError {
 /** The workflow may be right, but asks for more than we can do. Its run waits for a redrive, and is not undone. */
 export class UnsupportedError extends UsageError {}
 
-/** Whether JavaScript, or the context, throws such an error for faulty code. */
-export function isBug(error: unknown): boolean {
-  return [TypeError, ReferenceError, SyntaxError, RangeError, UsageError].some((type) => error instanceof type);
+/** Whether the workflow has said that this is final. With a `version`, nothing else fails a run or a step. */
+export function isDeclared(error: unknown): boolean {
+  return error instanceof StepError || (propertiesOf(error).retryable === false && !(error instanceof UsageError));
 }
 
-export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause'> {
+export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'> {
   const { code, cause } = recordOf(error);
-  return { error: messageOf(error), code, cause };
+  return { error: messageOf(error), code, cause, stack: stackOf(error) };
+}
+
+export function stackOf(error: unknown): string | undefined {
+  const { stack } = propertiesOf(error);
+  return typeof stack === 'string' && stack.includes('\n') ? stack.slice(0, STACK_MAX) : undefined;
 }
 
 export function stepErrorOf(record: StepRecord): StepError<string | number> {
   const { name: step, error, code, cause } = record;
-  return new StepError(`${labelOf(record)} failed: ${error}`, { step, code, cause: cause && errorOf(cause) });
+  const made = new StepError(`${labelOf(record)} failed: ${error}`, { step, code, cause: cause && errorOf(cause) });
+  // Its own frames are only those of the replay.
+  return Object.assign(made, record.stack && { stack: `StepError: ${made.message}\nCaused by: ${record.stack}` });
 }
 
-/** The runtime has bounded the chain of causes. */
-function recordOf(error: unknown): ErrorRecord {
-  const { name, message, code, cause } = propertiesOf(error);
+export function recordOf(error: unknown, causesLeft = CAUSES_MAX): ErrorRecord {
+  const { name = 'Error', message = error, code, cause } = propertiesOf(error);
   return {
     name: String(name),
-    message: messageOf({ message }),
+    message: messageOf(message),
     code: typeof code === 'string' || typeof code === 'number' ? code : undefined,
-    cause: cause === undefined ? undefined : recordOf(cause),
+    cause: cause === undefined || causesLeft === 0 ? undefined : recordOf(cause, causesLeft - 1),
   };
 }
 
-function errorOf({ name, message, code, cause }: ErrorRecord): Error {
+export function errorOf({ name, message, code, cause }: ErrorRecord): Error {
   const error = new Error(message, cause && { cause: errorOf(cause) });
   return Object.assign(error, { name, stack: `${name}: ${message}` }, code === undefined ? {} : { code });
 }

@@ -2,7 +2,7 @@
  * A workflow as a handler: a step is a task, its record is an entry, and the run's status is a label. Each method records what has
  * happened to the run, and turn.ts continues from there.
  *
- * A key has three timers: `continue` for its next deadline, `forget` after its end, and `retry` from `retryRun`.
+ * A key has four timers: `continue` for its next deadline, `forget` after its end, and `retry` and `cancel` from `setState`.
  */
 
 import {
@@ -20,21 +20,33 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import { type CachedRun, RunCache } from './cache.ts';
-import { addEarlyEvent, expireEarlyEvents, keepEvent, takeEarlyCancel } from './early-events.ts';
+import {
+  COMMANDS,
+  type Conditions,
+  cancelRun,
+  cancelText,
+  isFailedForNow,
+  retryIfDue,
+  withdrawsJob,
+} from './commands.ts';
+import { addEarlyEvent, expireEarlyEvents, keepEvent, storedAtMsOf } from './early-events.ts';
 import { messageOf, propertiesOf } from './errors.ts';
-import { idsOfRun } from './ids.ts';
+import { BegunJobs, stepOfJob } from './job-rules.ts';
+import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
+import { onFailureStep } from './on-failure.ts';
 import type { Workflow } from './replay.ts';
+import { askForResult, giveResults } from './results.ts';
 import { isRetried } from './retry.ts';
 import type { RunHead, StoredStep, TaskData } from './run.ts';
-import { idOf, labelOf, type WorkflowRun } from './run-state.ts';
+import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from './run-state.ts';
 import { catchRejections } from './scope.ts';
-import { endCall, Send } from './send.ts';
+import { endCall } from './send.ts';
+import { beginNext, recordStart } from './starts.ts';
 import { endStep, Step, skipped } from './step.ts';
-import { stuckText, Turn } from './turn.ts';
+import { Turn } from './turn.ts';
 import { endUndo, findUndo } from './undo.ts';
-import { check, copyOf, sizeOf, writeOutput } from './values.ts';
+import { copyOf } from './values.ts';
 
-const CALLERS_MAX = 100;
 const WARN_EVERY_MS = 10_000;
 const WARN_KINDS_MAX = 1000;
 /** Tests replay at every turn, which takes time with the square of the steps. */
@@ -47,6 +59,7 @@ export class WorkflowHandler {
   readonly #workflow: Workflow;
   readonly #context: HandlerContext;
   readonly #cache: RunCache;
+  readonly #jobs = new BegunJobs();
   /** By kind: the elapsed time of the last warning, and how many were left out since. */
   readonly #warned = new Map<string, { readonly atMs: number; more: number }>();
 
@@ -54,58 +67,53 @@ export class WorkflowHandler {
     this.#workflow = workflow;
     this.#context = context;
     this.#cache = new RunCache(
-      (key) => ({ workflow, key, log: context.log, warn: this.#warn.bind(this, key) }),
+      (key) => ({ workflow, pipeline: context.pipeline, key, log: context.log, warn: this.#warn.bind(this, key) }),
       context.cache,
     );
     catchRejections();
   }
 
   async handle(event: CloudEvent, call: Call): Promise<TypedResult> {
-    const { startOn, cancelOn } = this.#workflow;
     const state = stateIn(call);
-    const ignore = () =>
-      this.#warn(call.key, `late ${event.type}`, `event ${JSON.stringify(event.type)} is ignored: the run has ended`);
-    if (event.type !== startOn && state !== undefined && hasEnded(state) && !isRetried(state, call.labels)) {
-      ignore();
+    const isForAnyRun = event.type === this.#workflow.startOn || Object.values<string>(COMMANDS).includes(event.type);
+    if (!isForAnyRun && state !== undefined && hasEnded(state) && !isFailedForNow(state)) {
+      this.#ignore(event, call);
       return {};
     }
     return await this.#turn(call, async (turn) => {
       const { head, nowMs } = turn.run;
       if (head.status === 'not-started') expireEarlyEvents(turn);
-      if (event.type === startOn) {
-        await this.#recordStart(turn, event, call);
-        const isAnswered = hasEnded(head) || (head.stuck?.hasLetter && head.stuck.rejectsCallers);
-        return isAnswered ? turn.answer() : await turn.proceed();
-      }
-      const isCancel = event.type === cancelOn && head.status === 'running';
-      if (isCancel) turn.abortOnCancel();
-      if (isCancel && head.retry === 'requested') delete head.retry;
-      if (head.undoing || head.hasReturned) return ignore();
-      if (!isCancel) return await addEarlyEvent(turn, event, storedAtMsOf(call, nowMs));
-      turn.cancel();
-      await turn.proceed();
+      if (!(await this.#record(turn, event, call))) await addEarlyEvent(turn, event, storedAtMsOf(call, nowMs));
+      else if (hasEnded(head) || (head.stuck?.hasLetter && head.stuck.rejectsCallers)) {
+        if (event.type === this.#workflow.startOn) turn.answer();
+      } else if (head.status === 'running') await turn.proceed();
     });
   }
 
-  async #recordStart(turn: Turn, event: CloudEvent, call: Call): Promise<void> {
-    const caller = call.replyLater();
-    const { run } = turn;
-    const { head } = run;
-    const { warn } = turn.cached.services;
-    if (head.status === 'not-started') {
-      const stored = copyOf(event);
-      const checked = await check(this.#workflow.input, stored.data, 'the event that starts the run');
-      if ('error' in checked) throw checked.error;
-      Object.assign(head, { status: 'running', ...idsOfRun(this.#context.pipeline, call), startedAtMs: run.nowMs });
-      head.bytes += sizeOf(stored.data);
-      run.setStart({ event: stored, output: writeOutput(stored.data, checked.value) });
-      if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel();
-    } else if (caller === null) {
-      if (event.id !== run.start?.event.id || event.source !== run.start.event.source)
-        warn('repeat', `event ${JSON.stringify(event.type)} starts nothing: the key already has a run`);
-    } else if (event.workflowcall === 'retry') requestRetry(turn);
-    if (caller !== null && head.callers.push(caller) > CALLERS_MAX)
-      turn.replies.push({ to: head.callers.shift(), error: 'too many requests wait for this run: send yours again' });
+  /** @returns false for an event that the run has to keep for a wait */
+  async #record(turn: Turn, event: CloudEvent, call: Call): Promise<boolean> {
+    const { startOn, cancelOn } = this.#workflow;
+    const { head } = turn.run;
+    const { type } = event;
+    const data: Conditions & { readonly run?: number } = propertiesOf(event.data);
+    const reply = (hasActed: boolean) => turn.replies.push({ to: call.replyLater(), reply: hasActed });
+    if (type === startOn) await recordStart(turn, event, call, this.#jobs);
+    else if (type === COMMANDS.cancel) reply(cancelRun(turn, cancelText(undefined), data));
+    else if (type === COMMANDS.retry) reply(retryIfDue(turn, data));
+    else if (type === COMMANDS.result) await askForResult(turn, call.replyLater() ?? '', data.run, call.entries);
+    else if ((type === cancelOn && head.status !== 'not-started') || withdrawsJob(turn, event)) {
+      if (!cancelRun(turn, cancelText(type))) this.#ignore(event, call);
+    } else if (this.#workflow.isJob && event.withdraws === undefined)
+      throw new NonRetryableError(
+        `a job takes only events of the type ${JSON.stringify(startOn)}, found ${JSON.stringify(type)}`,
+      );
+    else if ((head.undoing && !isFailedForNow(head)) || head.hasReturned) this.#ignore(event, call);
+    else return false;
+    return true;
+  }
+
+  #ignore({ type }: CloudEvent, { key }: Call): void {
+    this.#warn(key, `late ${type}`, `event ${JSON.stringify(type)} is ignored: the run has ended`);
   }
 
   async onTimer(timer: Timer, call: Call): Promise<TypedResult> {
@@ -113,12 +121,11 @@ export class WorkflowHandler {
     if (state === undefined || (timer.name === 'forget' && hasEnded(state) && !isRetried(state, call.labels)))
       return FORGOTTEN;
     return await this.#turn(call, async (turn) => {
-      const { head, nowMs } = turn.run;
+      const { head, nowMs, isVersioned } = turn.run;
       turn.timer = timer;
-      if (timer.name === 'retry' && (head.undoing ?? head.status) === 'failed') requestRetry(turn);
-      if (head.stuck && !head.stuck.hasLetter && timer.name !== 'retry')
-        throw new NonRetryableError(stuckText(head.stuck));
-      if (head.stuck) unstick(turn);
+      if (timer.name === 'retry') retryIfDue(turn);
+      else if (timer.name === 'cancel') cancelRun(turn, cancelText(undefined), propertiesOf(timer.data));
+      else if (!isVersioned) passTimer(turn.cached);
       if (head.status === 'not-started') expireEarlyEvents(turn);
       else if (head.status === 'running') await turn.proceed();
       else {
@@ -140,23 +147,34 @@ export class WorkflowHandler {
       const record = cached.run.stepOf(data);
       if (record === undefined || (record.undo === undefined && attempt > (record.lastAttempt ?? Infinity)))
         throw skipped('its run no longer waits for it');
+      const isJob = record === stepOfJob(cached.run);
+      if (isJob) this.#jobs.onBegin(key);
       const step = await cached.alone(() => this.#findStep(cached, record));
       signal.throwIfAborted();
       if (record.undo !== undefined) return await step.undo(record, task);
-      return await step.attempt(record, task, () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined);
+      const runId = cached.run.head.id;
+      const value = await step.attempt(
+        record,
+        task,
+        () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined,
+      );
+      return isJob ? { runId, value } : value;
     } finally {
       onEnd();
     }
   }
 
   async #findStep(cached: CachedRun, record: StoredStep): Promise<Step> {
+    if (record.nth === ON_FAILURE.nth) return onFailureStep(cached);
     this.#dropStaleReplay(cached, 'same trace');
     if (record.undo !== undefined) {
       const found = await findUndo(cached, record);
       if (typeof found === 'string') throw new NonRetryableError(found);
       return found;
     }
+    if (cached.run.isVersioned && cached.run.isStopped) throw skipped('its run is held');
     const replay = await cached.replayed();
+    if (replay.misfit !== null) throw skipped(replay.misfit);
     while (replay.outcome === null && (await replay.settleNext()));
     const request = replay.requests.get(idOf(record));
     if (request instanceof Step) return request;
@@ -166,7 +184,7 @@ export class WorkflowHandler {
   async onTask(outcome: TaskOutcome<unknown, TaskData>, call: Call): Promise<TypedResult> {
     if (stateIn(call)?.status !== 'running') return {};
     return await this.#turn(call, async (turn) => {
-      recordOutcome(turn, outcome);
+      this.#recordOutcome(turn, outcome);
       await turn.proceed();
     });
   }
@@ -177,19 +195,21 @@ export class WorkflowHandler {
     if (stateIn(call)?.status !== 'running') return {};
     const result = await this.#turn(call, async (turn) => {
       const { run } = turn;
-      if (task !== undefined) {
-        // The outcome is committed alone, so a cancel can undo the step. The timer then meets the same failure.
-        recordOutcome(turn, task);
-        if (!run.head.stuck?.hasLetter) turn.timers.continue = { at: run.nowMs };
-        return;
+      const isCancel = timer?.name === 'cancel';
+      // It is committed alone, so a cancel can undo the step. The timer then meets the same failure.
+      if (task !== undefined) this.#recordOutcome(turn, task);
+      else if (isCancel) cancelRun(turn, cancelText(undefined), propertiesOf(timer.data));
+      else if (run.isVersioned) turn.hold(error, 'its next commit has failed');
+      else {
+        await noteDeadTimer(turn.cached, messageOf(error));
+        if (run.head.stuck?.rejectsCallers) turn.answer();
       }
-      if (!run.head.stuck && !run.head.undoing) await noteRefusal(turn.cached, messageOf(error)).catch(() => {});
-      run.head.stuck = { error: messageOf(error), ...run.head.stuck, hasLetter: true };
-      for (const record of run.steps.values())
-        if (record.undo?.status === 'failed') Object.assign(run.save(record).undo ?? {}, { status: 'stuck' });
-      if (run.head.stuck.rejectsCallers) turn.answer();
+      if (!run.isStopped) turn.timers.continue = { at: run.nowMs };
     });
-    return { ...result, handled: task !== undefined };
+    return {
+      ...result,
+      handled: task !== undefined || timer?.name === 'cancel' || stateIn(call)?.version !== undefined,
+    };
   }
 
   /**
@@ -201,20 +221,13 @@ export class WorkflowHandler {
     // A turn changes the state that it is given.
     const state = copyOf(stateIn(call));
     const isStart = event.type === this.#workflow.startOn;
-    if (isStart ? event.workflowcall === undefined : state?.status !== 'running') return {};
+    if (isStart ? (event.workflowcall ?? this.#workflow.version) === undefined : state?.status !== 'running') return {};
     // If the turn itself throws, as for a schema, the event is at fault.
     if ((await this.handle(event, call).catch(() => null)) === null) return {};
     const keep = async (turn: Turn): Promise<void> => {
-      const { head, nowMs } = turn.run;
-      if (isStart) {
-        await this.#recordStart(turn, event, call);
-        turn.timers.forget = null;
-      } else if (head.undoing || head.hasReturned) return;
-      else if (event.type === this.#workflow.cancelOn) {
-        turn.abortOnCancel();
-        turn.cancel();
-      } else keepEvent(turn.run, event, storedAtMsOf(call, nowMs));
-      if (!head.stuck?.hasLetter) turn.timers.continue = { at: nowMs };
+      const { run } = turn;
+      if (!(await this.#record(turn, event, call))) keepEvent(run, event, storedAtMsOf(call, run.nowMs));
+      if (!run.isStopped) Object.assign(turn.timers, { forget: null, continue: { at: run.nowMs } });
     };
     return { ...(await this.#turn(call, keep, state)), handled: true };
   }
@@ -233,15 +246,36 @@ export class WorkflowHandler {
       );
       run.nowMs = this.#context.clock.now();
       if (isRetried(run.head, call.labels)) turn.retry();
+      const wasHeld = run.head.held?.error;
       await act(turn);
+      giveResults(turn);
+      if (beginNext(turn)) await turn.proceed();
+      this.#jobs.noteQueued(run);
       const result = turn.result();
+      const { held } = run.head;
+      if (held && held.error !== wasHeld)
+        this.#warn(key, `held ${held.step}`, `it is held until you retry or cancel it: ${held.error}`, held);
       cached.token = run.head.token;
       this.#cache.keep(key, cached);
-      return run.head.status === 'not-started' && run.early.size === 0 ? FORGOTTEN : result;
+      return run.head.status === 'not-started' && run.early.size === 0
+        ? { ...FORGOTTEN, replies: turn.replies }
+        : result;
     });
   }
 
+  #recordOutcome({ run, cached: { replay } }: Turn, outcome: TaskOutcome): void {
+    const record = run.stepOf(outcome.data as TaskData | undefined);
+    if (record === undefined) return;
+    if (record.undo !== undefined) return endUndo(run, record, outcome);
+    if (record.kind === 'call') endCall(run, record, outcome);
+    else endStep(run, record, record === stepOfJob(run) ? this.#jobs.onOutcome(run, outcome) : outcome);
+    const request = replay?.requests.get(idOf(record));
+    if (request !== undefined) replay?.update(request);
+  }
+
   #dropStaleReplay(cached: CachedRun, caller: 'same trace' | 'other trace'): void {
+    // Only this replay can tell that `run` has awaited something else.
+    if (cached.replay?.suspicion || cached.replay?.hasStrayed) return;
     const isTested = this.#context.clock.isVirtual && cached.run.steps.size <= TEST_REPLAY_STEPS_MAX;
     if (isTested || (cached.isInOtherTrace && caller === 'same trace')) cached.replay = null;
     if (cached.replay === null) cached.isInOtherTrace = caller === 'other trace';
@@ -265,53 +299,6 @@ function stateIn({ state }: { readonly state?: unknown }): RunHead | WorkflowRun
   return state as RunHead | WorkflowRun | undefined;
 }
 
-/** A topic in memory has no records, and so no timestamps. */
-function storedAtMsOf({ timeMs, event }: Call, nowMs: number): number {
-  return Math.min(nowMs, timeMs ?? (Date.parse(event.time ?? '') || nowMs));
-}
-
-function hasEnded({ status }: Pick<RunHead, 'status'>): boolean {
-  return status !== 'not-started' && status !== 'running';
-}
-
 function traceIdOf(event: CloudEvent): string | undefined {
   return traceOf(event)?.traceparent.split('-')[1];
-}
-
-function recordOutcome({ run, cached: { replay } }: Turn, outcome: TaskOutcome): void {
-  const record = run.stepOf(outcome.data as TaskData | undefined);
-  if (record === undefined) return;
-  if (record.undo !== undefined) return endUndo(run, record, outcome);
-  if (record.kind === 'call') endCall(run, record, outcome);
-  else endStep(run, record, outcome);
-  const request = replay?.requests.get(idOf(record));
-  if (request !== undefined) replay?.update(request);
-}
-
-/** A run that is being undone finishes that first. */
-function requestRetry(turn: Turn): void {
-  const { head } = turn.run;
-  if (head.status === 'failed' || head.status === 'cancelled') turn.retry();
-  else if (head.undoing) head.retry ??= 'requested';
-  if (head.stuck) unstick(turn);
-}
-
-function unstick({ run, cached }: Turn): void {
-  delete run.head.stuck;
-  cached.replay = null;
-}
-
-/** Names the first event that the refused turn would have sent. */
-async function noteRefusal(cached: CachedRun, error: string): Promise<void> {
-  const replay = await cached.replayed();
-  while (replay.outcome === null && (await replay.settleNext()));
-  const sent = [...replay.unrecorded].filter((request) => request instanceof Send);
-  const [first] = sent;
-  if (first === undefined) return;
-  if (first.kind === 'emit') cached.run.begin(first, { error });
-  const what = `${labelOf(first)} to topic ${first.topicName}${sent.length > 1 ? ', or one after it,' : ''}`;
-  cached.services.warn(
-    'refused',
-    `${what} is not committed: ${error}. The run continues when you redrive its dead letter`,
-  );
 }

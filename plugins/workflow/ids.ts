@@ -5,7 +5,8 @@
 
 import { createHash } from 'node:crypto';
 import { type Delivery, emitIdOf } from '../../core/hooks/index.ts';
-import type { RunHead } from './run.ts';
+import type { RunHead, StoredStep } from './run.ts';
+import { idOf } from './run-state.ts';
 
 export function idsOfRun(pipeline: string, { topic, offset, key, event }: Delivery): Pick<RunHead, 'id' | 'cause'> {
   const emitId = emitIdOf(event, topic);
@@ -21,6 +22,11 @@ export function idsOfRun(pipeline: string, { topic, offset, key, event }: Delive
 /** The `idFrom` of an event that the run sends. */
 export function causeIn({ id, cause = '' }: RunHead, name: string): string {
   return `${id}${cause}:${name}`;
+}
+
+/** The attribute `workflowstep` of a call's event. */
+export function callIdOf({ id }: RunHead, record: StoredStep): string {
+  return digestOf(id, record.round === undefined ? '' : `.${record.round}`, idOf(record));
 }
 
 export function digestOf(...parts: readonly unknown[]): string {

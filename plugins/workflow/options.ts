@@ -1,7 +1,8 @@
 /** Checks the names and options that a workflow passes. Each check returns what is wrong, or null. */
 
-export const RETRY_OPTIONS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs'];
-const NUMBERS = [...RETRY_OPTIONS, 'ms', 'keepMs', 'time'];
+const RETRY_NUMBERS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs'];
+export const RETRY_OPTIONS = [...RETRY_NUMBERS, 'onExhausted'];
+const NUMBERS = [...RETRY_NUMBERS, 'ms', 'keepMs', 'time'];
 /** A thousand years: a timer's time must have a year of four digits. */
 const DURATION_MAX_MS = 1000 * 365 * 86_400_000;
 const NAME_MAX = 200;
@@ -18,6 +19,8 @@ export function faultInOptions(options: unknown, known: readonly string[]): stri
   if (unknown !== undefined) return `has no option ${JSON.stringify(unknown)}: use ${known.join(', ')}`;
   if ('undo' in options && options.undo !== undefined && typeof options.undo !== 'function')
     return 'needs a function for undo: write () => work(), not work()';
+  if ('onExhausted' in options && ![undefined, 'hold', 'throw'].some((one) => one === options.onExhausted))
+    return "needs 'hold' or 'throw' for onExhausted";
   return faultInNumbers(options);
 }
 

@@ -8,14 +8,14 @@
 import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
-import { AwaitedPromise, PromiseUse } from './awaited.ts';
-import { type RunContext, StepError, type StepRetry } from './context.ts';
-import { isBug, messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
+import type { FullContext, StepCall, StepRetry } from './context.ts';
+import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
+import { AwaitedPromise, PromiseUse } from './old-rules/awaited.ts';
 import { OpenWaits } from './open-waits.ts';
 import { faultInName } from './options.ts';
 import { byOrder, type Run, type StoredStep } from './run.ts';
 import { idOf, labelOf, type StepName } from './run-state.ts';
-import { noteAwake, scopes, type Warn } from './scope.ts';
+import { type Branch, noteAwake, scopes, type Warn } from './scope.ts';
 import { SortedQueue } from './sorted-queue.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from './values.ts';
 
@@ -28,11 +28,16 @@ export interface Workflow {
   readonly retry: StepRetry;
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
-  run(event: CloudEvent, context: Omit<RunContext, 'options'>): unknown;
+  readonly version?: number | undefined;
+  readonly restart?: boolean | undefined;
+  readonly isJob?: true | undefined;
+  readonly onFailure?: ((error: Error, event: CloudEvent, call: StepCall) => unknown) | undefined;
+  run(event: CloudEvent, context: Omit<FullContext, 'options'>): unknown;
 }
 
 export interface RunServices {
   readonly workflow: Workflow;
+  readonly pipeline: string;
   readonly key: string;
   readonly log: PluginLog;
   readonly warn: Warn;
@@ -46,11 +51,17 @@ export abstract class Request implements StepName {
   id: string;
   readonly replay: Replay;
   readonly use = new PromiseUse();
+  readonly branches = scopes.getStore()?.branches ?? [];
+  /** The replay's `settledUpTo` when `run` asked for it. */
+  readonly askedAfter: number;
+  /** Its branch has lost a `race` before it was settled. */
+  hasLost = false;
   settle: (outcome: Outcome) => void = () => {};
   readonly promise: Promise<never>;
 
   constructor(replay: Replay, kind: StepName['kind'], name: string) {
     this.replay = replay;
+    this.askedAfter = replay.settledUpTo;
     this.kind = kind;
     this.name = name;
     this.id = idOf(this);
@@ -87,7 +98,10 @@ export abstract class Request implements StepName {
 
 /** A long replay lets the host's requests in between. */
 const STEPS_PER_TURN = 250;
-const NEVER = (): Promise<never> => new Promise(() => {});
+export const PLAIN_AWAIT =
+  'run awaits something other than step, sleep or waitFor: move it into a step, because run is called again from the top';
+
+export const NEVER = (): Promise<never> => new Promise(() => {});
 
 export class Replay {
   readonly run: Run;
@@ -96,6 +110,20 @@ export class Replay {
   outcome: Outcome | null = null;
   /** It ends the replay, and `run` cannot catch it. */
   misuse: UsageError | null = null;
+  /** Why the code does not fit the run's records: see fit.ts. */
+  misfit: string | null = null;
+  /** `run` has continued by itself, so it has awaited something else. */
+  hasStrayed = false;
+  /** Set while it may be doing that: since which outcome, and how often the run has woken to look. */
+  suspicion: { readonly after: number; looks: number } | null = null;
+  /** The highest order of the records that `run` has continued from. */
+  settledUpTo = 0;
+  /** The last call of `show`, until a turn takes it. */
+  shown: { readonly value: unknown } | undefined;
+  /** The unsettled branches that have no open request. */
+  readonly idle = new Set<Branch>();
+  /** The requests that have lost a `race`, and whose records are pending. */
+  readonly losers = new Set<Request>();
   /** By id, in the order of their calls. */
   readonly requests = new Map<string, Request>();
   /** The requests that are not settled. Each is also in one of the next three, unless its task runs or its record has ended. */
@@ -109,15 +137,14 @@ export class Replay {
   nowMs: number;
   /** Whether an earlier replay has continued from the same point without throwing. */
   isRepeating = false;
+  /** Whether it has continued from an outcome that was new. */
+  hasProgressed = false;
   /** Requests with a place in the order. */
   readonly #ended = new SortedQueue<{ readonly request: Request; readonly order: number }>(byOrder);
   /** By the id of the first with its name. */
   readonly #latest = new Map<string, Request>();
   #isRunning = false;
   #continued = 0;
-  #hasProgressed = false;
-  /** What items of `map` have thrown, if the first did so at a point that the run had passed. */
-  #itemFaults: Set<unknown> | undefined;
 
   constructor(run: Run, services: RunServices) {
     this.run = run;
@@ -126,46 +153,29 @@ export class Replay {
     this.nowMs = run.head.startedAtMs ?? 0;
   }
 
-  /** Whether `run` has stopped at a point that the run had passed. After new results and all recorded steps, a deploy has only reordered them. */
-  get #isBehind(): boolean {
-    return (
-      this.isRepeating && !(this.#hasProgressed && [...this.run.steps.keys()].every((id) => this.requests.has(id)))
-    );
+  /** Whether a repeated step holds back the outcomes after it. See `StoredStep.keepsOrder`. */
+  get isBlocked(): boolean {
+    return this.#ended.peek()?.request.record?.keepsOrder === true;
   }
 
-  /** Says why new code is the cause of what `run` has thrown, if it is. */
-  deployFault(error: unknown): string | undefined {
-    if (error instanceof StepError) return undefined;
-    if (this.#itemFaults?.has(error) || this.#isBehind) return 'run has failed at a point that it had already passed';
-    // A step in `finally` that delays a bug looks like a renamed step before a deliberate throw. Only the error's class differs.
-    if (!isBug(error)) return undefined;
-    for (const [id, record] of this.run.steps)
-      if ((record.status === 'pending' || record.isNew) && !this.requests.has(id))
-        return `run has failed before it reached ${labelOf(record)} again`;
-    return undefined;
-  }
-
-  /** `map` rejects only after its running items. By then the replay has left the point at which the first one threw. */
-  onItemError(error: unknown): void {
-    const { head } = this.run;
-    if (error instanceof StepError || head.hasItemThrown) return;
-    if (this.#isBehind) this.#itemFaults ??= new Set();
-    if (this.#itemFaults === undefined) head.hasItemThrown = true;
-    else this.#itemFaults.add(error);
+  /** With its schema's output as its data. */
+  async startingEvent(): Promise<CloudEvent> {
+    const { start } = this.run;
+    if (start === undefined) throw new UsageError('the run has no starting event: delete its state, or repair it');
+    const isChecked = start.output !== undefined;
+    const { input } = this.services.workflow;
+    const data = await this.accepted(start, input, start.event.data, 'the event that starts the run');
+    if (!isChecked) this.run.setStart(start);
+    return { ...start.event, data };
   }
 
   async start(context: Parameters<Workflow['run']>[1]): Promise<void> {
     const { run } = this;
     const { workflow, warn } = this.services;
-    const { start } = run;
-    if (start === undefined) throw new UsageError('the run has no starting event: delete its state, or repair it');
-    const isChecked = start.output !== undefined;
-    const data = await this.accepted(start, workflow.input, start.event.data, 'the event that starts the run');
-    if (!isChecked) run.setStart(start);
+    const event = await this.startingEvent();
     if (this.misuse !== null) return;
-    const event = { ...start.event, data };
     const end = (outcome: Outcome): void => {
-      if (this.#isRunning) this.outcome = outcome;
+      if (this.isOnTime()) this.outcome = outcome;
     };
     this.isRepeating = [...run.steps.values()].some(({ kind }) => kind !== 'emit');
     await this.#continue(() =>
@@ -182,7 +192,7 @@ export class Replay {
   add(request: Request, fault: string | null): Promise<never> {
     if (!this.accepts(request)) return NEVER();
     const before = this.#latest.get(request.id);
-    const isTwice = before !== undefined && this.open.has(before) && !before.use.hasLost;
+    const isTwice = before !== undefined && this.open.has(before) && !before.use.hasLost && !before.hasLost;
     const twice =
       'is called while another with that name is unfinished: give each its own name, or await the first promise again';
     const mayOverlap = request.kind === 'sleep' || request.kind === 'waitFor';
@@ -192,23 +202,56 @@ export class Replay {
     request.nth = request.nthAfter(before);
     request.id = idOf(request);
     this.requests.set(request.id, request);
-    if (request.kind !== 'emit') this.open.add(request);
+    if (request.kind !== 'emit') this.#setOpen(request, 1);
     this.update(request);
     return request.promise;
   }
 
   /** Whether `run` itself is calling, and may still ask for something. @throws UsageError inside a step */
-  accepts(request: StepName): boolean {
-    const inside = scopes.getStore()?.inside;
+  accepts(what: StepName | 'race' | 'show'): boolean {
+    const label = (): string => (typeof what === 'string' ? what : labelOf(what));
+    const { inside, branches } = scopes.getStore() ?? {};
     if (inside !== undefined) {
       const fix = 'call it from run, or use a plain function inside the step';
-      throw new UsageError(`${labelOf(request)} is called inside ${inside}: ${fix}`);
+      throw new UsageError(`${label()} is called inside ${inside}: ${fix}`);
     }
+    if (branches?.some(({ hasLost }) => hasLost)) return false;
     if (!this.#isRunning) {
       const why = 'run has already ended or paused: await only step, call, map, sleep and waitFor in run';
-      this.services.warn('late', `${labelOf(request)} is ignored, because ${why}`);
+      this.services.warn('late', `${label()} is ignored, because ${why}`);
+      if (this.run.isVersioned) this.isOnTime();
     }
     return this.#isRunning && this.misuse === null;
+  }
+
+  /** Whether an outcome has continued `run`. If something else has, the run stops at its next turn. */
+  isOnTime(): boolean {
+    if (this.#isRunning || this.misuse !== null || this.outcome !== null) return this.#isRunning;
+    this.hasStrayed = true;
+    this.refuse(new UnsupportedError(PLAIN_AWAIT));
+    this.services.warn('plain await', PLAIN_AWAIT);
+    return false;
+  }
+
+  /** Keeps a request's outcome from `run`. Resolves once its record has ended. */
+  async lose(request: Request): Promise<void> {
+    const before = request.hasLost ? request.settle : undefined;
+    request.hasLost = true;
+    this.update(request);
+    if (request.record === undefined) return this.#setOpen(request, -1);
+    await new Promise<void>((resolve) => {
+      request.settle = (outcome) => resolve(before?.(outcome));
+    });
+  }
+
+  #setOpen(request: Request, change: 1 | -1): void {
+    if (change > 0) this.open.add(request);
+    else this.open.delete(request);
+    for (const branch of request.branches) {
+      branch.open += change;
+      if (branch.open === 0 && !branch.isOver) this.idle.add(branch);
+      else this.idle.delete(branch);
+    }
   }
 
   refuse(error: UsageError): Promise<never> {
@@ -219,7 +262,12 @@ export class Replay {
   /** Call it after the status or the task of a request's record has changed. */
   update(request: Request): void {
     const { record } = request;
-    for (const set of [this.unrecorded, this.unstarted, this.waiting]) set.delete(request);
+    for (const set of [this.unrecorded, this.unstarted, this.waiting, this.losers]) set.delete(request);
+    if (request.hasLost) {
+      if (record?.status === 'pending') this.losers.add(request);
+      else if (record !== undefined) this.#ended.add({ request, order: record.order });
+      return;
+    }
     if (record?.keepsOrder || (hasOutcome(record) && this.open.has(request)))
       this.#ended.add({ request, order: record.order });
     if (hasOutcome(record)) return;
@@ -227,22 +275,36 @@ export class Replay {
     else if (request.start === undefined) {
       this.waiting.add(request, record.dueAtMs);
       request.listen?.();
-    } else if (record.task === undefined) this.unstarted.add(request);
+    } else if (record.heldIn === undefined ? record.task === undefined : !this.run.held.has(record))
+      this.unstarted.add(request);
   }
 
-  /** Settles the request whose record has ended first. @param except  a record to pass over */
-  async settleNext(except?: StoredStep): Promise<boolean> {
+  /** Settles the request whose record has ended first. It passes over `except`, and stops after the order `upTo`. */
+  async settleNext({
+    except,
+    upTo = Infinity,
+  }: {
+    except?: StoredStep | undefined;
+    upTo?: number;
+  } = {}): Promise<boolean> {
     for (let next = this.#ended.peek(); next !== undefined && this.misuse === null; next = this.#ended.peek()) {
       const { request } = next;
       const { record } = request;
-      if (record?.keepsOrder && this.open.has(request)) return false;
+      if (next.order > upTo || (record?.keepsOrder && this.open.has(request) && !request.hasLost)) return false;
       this.#ended.shift();
-      if (record === undefined || !hasOutcome(record) || record === except || !this.open.has(request)) continue;
-      const outcome = record.status === 'failed' ? { error: stepErrorOf(record) } : await request.read(record);
+      if (
+        record === undefined ||
+        !(request.hasLost || hasOutcome(record)) ||
+        record === except ||
+        !this.open.has(request)
+      )
+        continue;
+      const outcome = request.hasLost ? { value: undefined } : await outcomeOf(request, record);
       if (this.misuse !== null) return false;
       this.nowMs = Math.max(this.nowMs, record.endedAtMs ?? 0);
       if (this.outcome === null) this.isRepeating = !record.isNew;
-      this.#hasProgressed ||= !this.isRepeating;
+      this.settledUpTo = Math.max(this.settledUpTo, record.order);
+      this.hasProgressed ||= !this.isRepeating;
       await this.settle(request, outcome);
       if (record.isNew && this.misuse === null && !(this.outcome !== null && 'error' in this.outcome)) {
         Object.assign(record, { isNew: undefined });
@@ -254,7 +316,7 @@ export class Replay {
   }
 
   settle(request: Request, outcome: Outcome): Promise<void> {
-    this.open.delete(request);
+    this.#setOpen(request, -1);
     this.last = request;
     return this.#continue(() => request.settle(outcome));
   }
@@ -289,6 +351,10 @@ export class Replay {
     this.#isRunning = false;
     if (++this.#continued % STEPS_PER_TURN === 0) await nextTurn();
   }
+}
+
+function outcomeOf(request: Request, record: StoredStep): Outcome | Promise<Outcome> {
+  return record.status === 'failed' ? { error: stepErrorOf(record) } : request.read(record);
 }
 
 function hasOutcome(record: StoredStep | undefined): record is StoredStep & { readonly status: 'done' | 'failed' } {

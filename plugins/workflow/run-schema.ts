@@ -49,8 +49,9 @@ const event = object({ type: text });
 
 const anyRun = object({
   workflow: is("a workflow's name. If another handler wrote this state, give the workflow its own pipeline", isString),
-  status: oneOf('not-started', 'running', 'done', 'failed', 'cancelled'),
+  status: oneOf('not-started', 'running', 'held', 'done', 'failed', 'cancelled'),
   undoing: optional(oneOf('failed', 'cancelled')),
+  version: optional(count),
   callers: list(text),
 });
 const head = object({ token: text, order: count, bytes: count });
@@ -71,7 +72,11 @@ const runningRun = object({ id: text, event });
 
 /** Checks a `WorkflowRun`. */
 export function issueInRun(run: unknown): Issue | null {
-  return anyRun(run) ?? lists(run) ?? (propertiesOf(run).status === 'running' ? runningRun(run) : null);
+  return (
+    anyRun(run) ??
+    lists(run) ??
+    (['running', 'held'].includes(String(propertiesOf(run).status)) ? runningRun(run) : null)
+  );
 }
 
 /** Up to data format 6, the state was the whole run. */

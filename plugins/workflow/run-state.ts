@@ -8,6 +8,8 @@ export interface Attempts {
   attempts?: number | undefined;
   /** The last failure. */
   error?: string | undefined;
+  /** Its stack, once no attempt is left. */
+  stack?: string | undefined;
   /** When the next attempt is due, the sleep ends, or the wait times out. */
   dueAtMs?: number | undefined;
   /** Set while the step throws `UnavailableError`. */
@@ -26,7 +28,7 @@ export interface ErrorRecord {
 
 /** The undo of a step. */
 export interface UndoRecord extends Attempts {
-  /** `failed`: it becomes a dead letter next. `stuck`: it is a dead letter, and waits for a redrive. */
+  /** `failed`: the run waits for a retry. Without a `version` it then becomes `stuck`: a dead letter. */
   status: 'pending' | 'done' | 'failed' | 'stuck';
 }
 
@@ -50,6 +52,12 @@ export interface StepRecord extends Attempts {
   cause?: ErrorRecord | undefined;
   /** An attempt may have taken effect without leaving a result. */
   isUncertain?: true;
+  /** It has used up its attempts, and stays `pending` until the run is retried. */
+  isHeld?: true;
+  /** It had not ended when its branch lost a `race`. */
+  hasLost?: true | undefined;
+  /** For a call: where its event went. */
+  child?: { readonly topic: string; readonly key?: string | undefined; readonly pipeline?: string | undefined };
   /** The step was given an `undo`. */
   hasUndo?: true;
   /** Set once its undo is scheduled. */
@@ -67,8 +75,18 @@ export interface EarlyEvent {
 export interface WorkflowRun<Result = unknown> {
   /** The workflow's name. */
   readonly workflow: string;
-  /** A run that is being undone is still `running`. `not-started`: the key only has early events. */
-  status: 'not-started' | 'running' | 'done' | 'failed' | 'cancelled';
+  /** A run that is being undone is still `running`. `held`: it waits for a retry or a cancel. `not-started`: the key only has early events. */
+  status: 'not-started' | 'running' | 'held' | 'done' | 'failed' | 'cancelled';
+  /** The workflow's `version` when the run began. */
+  version?: number | undefined;
+  /** It comes from `defineJob`. */
+  isJob?: true | undefined;
+  /** The run whose `call` has started it. `pipeline` is the first name that its pipeline had. */
+  parent?: { readonly pipeline: string; readonly key: string };
+  /** What `run` has last passed to `show`. */
+  shown?: unknown;
+  /** Set while its start is delayed, in milliseconds since 1970. */
+  dueAtMs?: number | undefined;
   /** Unique for each run. It is part of each step's `id`. */
   id?: string;
   /** The event that started the run. */
@@ -91,11 +109,20 @@ export interface WorkflowRun<Result = unknown> {
   undoing?: 'failed' | 'cancelled' | undefined;
   /** What `run` returned. */
   result?: Result;
-  /** Why the run failed, was cancelled, or waits for a redrive. */
+  /** Why the run failed, was cancelled, is held, or waits for a redrive. */
   error?: string;
+  /** The stack of that error. */
+  stack?: string | undefined;
 }
 
 export type StepName = Pick<StepRecord, 'kind' | 'name' | 'nth'>;
+
+/** No step of `run` has this count. */
+export const ON_FAILURE = { name: 'onFailure', nth: 0 } as const;
+
+export function hasEnded({ status }: Pick<WorkflowRun, 'status'>): boolean {
+  return status === 'done' || status === 'failed' || status === 'cancelled';
+}
 
 /** Identifies a step within its run. */
 export function idOf({ kind, name, nth }: StepName): string {
@@ -104,5 +131,5 @@ export function idOf({ kind, name, nth }: StepName): string {
 
 /** How messages name a step. */
 export function labelOf({ kind, name, nth }: StepName): string {
-  return `${kind ?? 'step'} ${JSON.stringify(name)}${nth === undefined ? '' : ` (number ${nth})`}`;
+  return `${kind ?? 'step'} ${JSON.stringify(name)}${nth ? ` (number ${nth})` : ''}`;
 }

@@ -3,6 +3,9 @@
  *
  *     state             `RunHead`: the status, and what else is small
  *     start, result     entries: the starting event, and what `run` has returned
+ *     shown             an entry: what `run` has passed to `show`
+ *     starts, next      entries, with `restart`: the starts that the key remembers, and the one that waits for a job's end
+ *     outcome/<number>  entries: how replaced runs have ended, if somebody has asked
  *     step/<number>     an entry for each step, sleep, wait, emit and call
  *     early/<number>    an entry for each event that no wait has taken
  */
@@ -11,8 +14,10 @@ import { randomUUID } from 'node:crypto';
 import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../core/hooks/index.ts';
 import {
   type EarlyEvent,
+  type ErrorRecord,
   idOf,
   labelOf,
+  ON_FAILURE,
   type StepName,
   type StepRecord,
   type UndoRecord,
@@ -23,13 +28,44 @@ import { type SchemaOutput, sizeOf } from './values.ts';
 export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
 /** Far enough below the runtime's limits for one result that the last change always fits. */
 const COMMIT_MAX = { changes: 400, bytes: 2_000_000 } as const;
+const LEFTOVERS_PER_COMMIT = 1000;
 const LABEL_MAX = 200;
 
 export interface RunHead
   extends Pick<
     WorkflowRun,
-    'workflow' | 'status' | 'id' | 'startedAtMs' | 'endedAtMs' | 'callers' | 'undoing' | 'error'
+    | 'workflow'
+    | 'id'
+    | 'startedAtMs'
+    | 'endedAtMs'
+    | 'callers'
+    | 'undoing'
+    | 'error'
+    | 'stack'
+    | 'version'
+    | 'isJob'
+    | 'dueAtMs'
   > {
+  /** A held run is `running`, and has `held`. */
+  status: Exclude<WorkflowRun['status'], 'held'>;
+  /** Why it is held: derived at each commit, from `stuck` and its steps. */
+  held?: { readonly error: string; readonly stack?: string | undefined; readonly step?: string } | undefined;
+  /** How often it was retried. */
+  retries?: number;
+  /** See fit.ts. */
+  consumed?: { readonly upTo: number; readonly putOffAfter?: number | undefined } | undefined;
+  /** What has failed the run. `step` is set for a `StepError`. */
+  failure?: (ErrorRecord & { readonly step?: string | undefined }) | undefined;
+  /** Tells the runs of its key apart. Absent for the first. */
+  number?: number;
+  /** Steps and events up to this number belong to a run that it has replaced. Each commit removes some. */
+  replacedUpTo?: number;
+  /** See results.ts. */
+  asked?:
+    | { readonly runs: readonly number[]; readonly waiting: readonly (readonly [to: string, run: number])[] }
+    | undefined;
+  /** For a job: the handler that would know if it had begun. */
+  queuedBy?: string;
   /** Differs after each commit. A cached run is used only if it has the same. */
   token: string;
   /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
@@ -50,8 +86,13 @@ export interface RunHead
   hasItemThrown?: true;
   /** `requested`: it is retried once it is undone. `resetting`: its failed and undone steps are being reset. */
   retry?: 'requested' | 'resetting';
-  /** The run waits for a redrive. Its next timer becomes the dead letter. */
-  stuck?: { readonly error: string; readonly rejectsCallers?: boolean; hasLetter?: boolean };
+  /** The whole run waits for a retry. Without a `version`, its next timer becomes a dead letter. */
+  stuck?: {
+    readonly error: string;
+    readonly stack?: string | undefined;
+    readonly rejectsCallers?: boolean;
+    hasLetter?: boolean;
+  };
 }
 
 /** Whatever runs as a task. */
@@ -74,9 +115,23 @@ export interface StoredStep extends StepRecord, TaskOwner {
   arrival?: Pick<StoredEvent, 'number' | 'storedAtMs'>;
   /** For a call: the event that cancels the child. */
   cancel?: EmittedEvent;
+  /** That event is sent. */
+  isCancelled?: true;
   abortOnCancel?: true;
   /** Set once the run is ending: the attempt that may still finish, or 0 if the task is aborted. */
   lastAttempt?: number;
+  /** The run's `retries` when it used up its attempts. So one change of the head releases any number of steps. */
+  heldIn?: number | undefined;
+  /** It is abandoned, and was never started or has thrown in every attempt. */
+  hasNoEffect?: true;
+  /** Of its last task. */
+  checkpoint?: unknown;
+  /** For a call: how often it was sent before with the same idempotency key. */
+  repeat?: number | undefined;
+  /** Its `onExhausted` is `throw`. */
+  throwsIfExhausted?: true;
+  /** It has failed by using up its attempts. */
+  isExhausted?: true;
   /** How often `retryRun` has given it a new id. */
   round?: number | undefined;
   /** `retryRun` has reset it, and `run` has not asked for it since. */
@@ -98,6 +153,19 @@ export interface StoredStart {
   output?: SchemaOutput | undefined;
 }
 
+/** A start that has passed its schema. */
+export interface NewStart extends Pick<RunHead, 'id' | 'cause' | 'dueAtMs' | 'callers'> {
+  readonly number?: number | undefined;
+  readonly start: StoredStart;
+}
+
+/** The entries that a run has at most once, and seldom. */
+interface Extras {
+  shown?: { readonly value?: unknown } | undefined;
+  next?: NewStart | undefined;
+  starts?: readonly (readonly [id: string, atMs: number, run: number])[] | undefined;
+}
+
 /** The `data` of each task. */
 export interface TaskData {
   /** See `idOf`. */
@@ -113,6 +181,9 @@ export class Run {
   /** By id, the oldest first. */
   readonly steps = new Map<string, StoredStep>();
   readonly pending = new Set<StoredStep>();
+  /** The pending steps that wait for a retry. */
+  readonly held = new Set<StoredStep>();
+  readonly extras: Readonly<Extras> = {};
   /** By number, the oldest first. */
   readonly early = new Map<number, StoredEvent>();
   /** The time of the current turn. */
@@ -126,6 +197,8 @@ export class Run {
   readonly #events: EmittedEvent[] = [];
   readonly #created = new Set<StoredStep>();
   #changedBytes = 0;
+  /** The entries of a replaced run that are still stored. */
+  readonly #leftovers: string[] = [];
 
   static empty(workflow: string): Run {
     return new Run({ workflow, status: 'not-started', callers: [], token: '', order: 0, bytes: 0 }, []);
@@ -138,9 +211,21 @@ export class Run {
     for (const { name, value } of entries) {
       if (name === 'start') this.start = value as StoredStart;
       else if (name === 'result') this.result = value as Run['result'];
+      else if (['shown', 'next', 'starts'].includes(name)) Object.assign(this.extras, { [name]: value });
+      else if (isLeftover(head, name)) this.#leftovers.push(name);
       else if (name.startsWith('step/')) this.#index(value as StoredStep);
       else if (name.startsWith('early/')) this.early.set((value as StoredEvent).number, value as StoredEvent);
     }
+  }
+
+  /** Whether it only moves forward. Otherwise the folder old-rules applies. */
+  get isVersioned(): boolean {
+    return this.head.version !== undefined;
+  }
+
+  /** Whether only a retry or a cancel continues it. */
+  get isStopped(): boolean {
+    return this.head.stuck !== undefined && (this.isVersioned || this.head.stuck.hasLetter === true);
   }
 
   /** The next commit should take no more. */
@@ -176,35 +261,62 @@ export class Run {
     this.#entries.set('result', result ?? null);
   }
 
+  setExtra<Name extends keyof Extras>(name: Name, value: Extras[Name]): void {
+    if (value !== this.extras[name]) this.setEntry(name, value);
+    Object.assign(this.extras, { [name]: value });
+  }
+
+  setEntry(name: string, value: unknown): void {
+    this.#entries.set(name, value ?? null);
+  }
+
+  /** Makes room for the key's next run. */
+  clear(): void {
+    const { head } = this;
+    const { workflow, token, order, asked } = head;
+    for (const step of this.steps.values()) this.#leftovers.push(entryName('step', step));
+    for (const early of this.early.values()) this.#leftovers.push(entryName('early', early));
+    for (const all of [this.steps, this.early, this.pending, this.held]) all.clear();
+    for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
+    Object.assign(head, Run.empty(workflow).head, { token, order, asked, replacedUpTo: order });
+    this.setResult(undefined);
+    this.setExtra('shown', undefined);
+  }
+
   /** Records a step as pending. It may have been abandoned or reset before. */
   begin({ kind, name, nth }: StepName, fields?: Partial<StoredStep>): StoredStep {
     const before = this.steps.get(idOf({ kind, name, nth }));
     const order = before?.keepsOrder ? before.order : ++this.head.order;
-    const { number = order, round, keepsOrder, hasRawId } = before ?? {};
+    const { number = order, round, keepsOrder, hasRawId, repeat, checkpoint } = before ?? {};
     const step: StoredStep = { kind, name, nth, status: 'pending', startedAtMs: this.nowMs, number, order };
     if (before === undefined) this.#created.add(step);
-    return this.save(Object.assign(step, before && { round, keepsOrder, hasRawId }, fields));
+    return this.save(Object.assign(step, before && { round, keepsOrder, hasRawId, repeat, checkpoint }, fields));
   }
 
   end(step: StoredStep, status: 'done' | 'failed' | 'abandoned', fields?: Partial<StoredStep>): void {
     const order = step.keepsOrder ? step.order : ++this.head.order;
-    const isNew = (status !== 'abandoned' && step.kind !== 'emit') || undefined;
+    const isNew = (status !== 'abandoned' && step.kind !== 'emit') || step.hasLost;
     const cleared = { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined };
     this.head.bytes += sizeOf(fields?.result);
     this.save(Object.assign(step, { status, order, isNew, endedAtMs: this.nowMs }, cleared, fields));
+  }
+
+  hold(step: StoredStep, fields: Partial<StoredStep>): void {
+    this.save(Object.assign(step, fields, { heldIn: this.head.retries ?? 0, dueAtMs: undefined }));
   }
 
   /** The commit stores the step as it is by then. */
   save(step: StoredStep): StoredStep {
     this.#index(step);
     this.#entries.set(entryName('step', step), step);
-    this.#changedBytes += sizeOf(step.result) + sizeOf(step.output);
+    this.#changedBytes += sizeOf(step.result) + sizeOf(step.output) + sizeOf(step.checkpoint);
     return step;
   }
 
   remove(step: StoredStep): void {
     this.steps.delete(idOf(step));
     this.pending.delete(step);
+    this.held.delete(step);
     this.#entries.set(entryName('step', step), null);
   }
 
@@ -230,6 +342,11 @@ export class Run {
     this.save(step);
   }
 
+  redriveTask(step: StoredStep): void {
+    this.#tasks.set(taskNameOf(step), { redrive: true });
+    this.save(step);
+  }
+
   abortTask(step: StoredStep): void {
     if ((step.undo ?? step).task !== undefined) this.#tasks.set(taskNameOf(step), null);
   }
@@ -240,10 +357,15 @@ export class Run {
     return (step?.undo ?? step)?.task === data?.ref ? step : undefined;
   }
 
-  /** Makes the run wait for a redrive, because this step's undo has failed. */
+  /** Makes the run wait for a retry, because this step's undo has failed. */
   stopAtUndo(step: StoredStep): void {
     const error = `the undo of ${labelOf(step)} failed: ${step.undo?.error}`;
-    this.head.stuck = { error, rejectsCallers: true, hasLetter: step.undo?.status === 'stuck' };
+    this.head.stuck = {
+      error,
+      stack: step.undo?.stack,
+      rejectsCallers: !this.isVersioned,
+      hasLetter: step.undo?.status === 'stuck',
+    };
   }
 
   emit(emitted: EmittedEvent): void {
@@ -253,9 +375,10 @@ export class Run {
 
   /** The changes since the last call, as a handler's result. */
   takeChanges() {
+    for (const name of this.#leftovers.splice(-LEFTOVERS_PER_COMMIT)) this.#entries.set(name, null);
     const counts = { stepCount: this.steps.size, earlyCount: this.early.size || undefined };
     const changes = {
-      state: Object.assign(this.head, counts, { token: this.#nextToken }),
+      state: Object.assign(this.head, counts, { held: this.#whyHeld, token: this.#nextToken }),
       entries: Object.fromEntries(this.#entries),
       ...(this.#tasks.size > 0 && { tasks: Object.fromEntries(this.#tasks) }),
       ...(this.#events.length > 0 && { events: this.#events.splice(0) }),
@@ -271,13 +394,30 @@ export class Run {
 
   /** @param undoing  the step whose undo is next */
   labels(undoing?: StoredStep, awaited: ReadonlySet<StoredStep> = this.pending): LabelSettings {
-    const { workflow, status, stuck, error = 'failed', isExpected } = this.head;
+    const { workflow, status, stuck, error = 'failed', isExpected, version, isJob, dueAtMs, startedAtMs } = this.head;
     const [oldest] = awaited;
     const more = awaited.size > 1 ? ` and ${awaited.size - 1} more` : '';
     const next = undoing === undefined ? oldest && labelOf(oldest) + more : `the undo of ${labelOf(undoing)}`;
-    const problem = status === 'failed' && !isExpected ? error : stuck?.error;
+    const held = this.#whyHeld;
+    const last = this.steps.get(idOf(ON_FAILURE));
+    const failure = last?.status === 'failed' ? `onFailure failed: ${last.error}` : isExpected ? undefined : error;
     const short = (text?: string) => text?.slice(0, LABEL_MAX);
-    return { workflow: short(workflow), status, waitsFor: stuck ? 'a redrive' : short(next), problem: short(problem) };
+    return {
+      workflow: short(workflow),
+      status: held ? 'held' : status,
+      waitsFor: held ? 'a retry' : stuck ? 'a redrive' : dueAtMs ? 'its delay' : short(next),
+      problem: short(status === 'failed' ? failure : (held ?? stuck)?.error),
+      version: isJob ? undefined : version?.toString(),
+      started: startedAtMs === undefined ? undefined : (new Date(startedAtMs).toJSON() ?? undefined),
+      delayed: dueAtMs === undefined ? undefined : 'true',
+    };
+  }
+
+  get #whyHeld(): RunHead['held'] {
+    const { stuck } = this.head;
+    if (stuck && this.isVersioned) return { error: stuck.error, stack: stuck.stack };
+    const [step] = this.held;
+    return step && { error: `${labelOf(step)} failed: ${step.error}`, stack: step.stack, step: step.name };
   }
 
   get #nextToken(): string {
@@ -289,6 +429,8 @@ export class Run {
     const before = this.steps.get(id);
     if (before !== undefined && (before !== step || step.status !== 'pending')) this.pending.delete(before);
     if (step.status === 'pending') this.pending.add(step);
+    if (before !== undefined) this.held.delete(before);
+    if (isHeld(this.head, step)) this.held.add(step);
     this.steps.set(id, step);
   }
 }
@@ -296,7 +438,15 @@ export class Run {
 /** Readers of a stream see it, so the usual step's task has just its name. */
 export function taskNameOf({ kind, name, nth, undo }: StoredStep): string {
   const isPlain = kind === undefined && nth === undefined && undo === undefined && !name.includes('#');
-  return isPlain ? name : `${name}#${undo === undefined ? (kind ?? 'step') : 'undo'}${nth ?? 1}`;
+  return isPlain ? name : `${name}#${undo === undefined ? (kind ?? 'step') : `undo${kind ?? ''}`}${nth ?? 1}`;
+}
+
+export function isHeld({ retries = 0 }: RunHead, { status, heldIn }: StoredStep): boolean {
+  return status === 'pending' && heldIn === retries;
+}
+
+export function isLeftover({ replacedUpTo }: RunHead, entry: string): boolean {
+  return replacedUpTo !== undefined && Number(/^(?:step|early)\/(\d+)$/.exec(entry)?.[1]) <= replacedUpTo;
 }
 
 export function byOrder(a: Pick<StoredStep, 'order'>, b: Pick<StoredStep, 'order'>): number {

@@ -17,10 +17,22 @@ import { messageOf } from './errors.ts';
 /** @param kind  repeated warnings of one kind are logged only now and then */
 export type Warn = (kind: string, text: string, error?: unknown) => void;
 
+export interface Branch {
+  /** The same for all branches of one call. */
+  readonly group: object;
+  /** How many of its requests are not settled. */
+  open: number;
+  hasLost?: true;
+  /** It has settled or lost. */
+  isOver?: true;
+  /** Its waits that have taken events. */
+  readonly taken: string[];
+}
+
 export interface Scope {
   readonly warn: Warn;
-  /** By call of `map`: the index of the item. */
-  readonly items?: ReadonlyMap<object, number>;
+  /** The branches of `race` and the items of `map` that it is in, the outermost first. */
+  readonly branches?: readonly Branch[];
   /** Names the step or the undo. */
   readonly inside?: string;
   /** For an undo: collects what it emits. */

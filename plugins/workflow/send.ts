@@ -8,16 +8,21 @@ import {
   withTraceOf,
 } from '../../core/hooks/index.ts';
 import type { CallOptions } from './context.ts';
-import { failureOf, messageOf, stepErrorOf, UsageError } from './errors.ts';
-import { causeIn, digestOf } from './ids.ts';
+import { failureOf, messageOf, propertiesOf, stackOf, stepErrorOf, USAGE_CODE, UsageError } from './errors.ts';
+import { callIdOf, causeIn } from './ids.ts';
 import { faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
 import { labelOf } from './run-state.ts';
 import { scopes } from './scope.ts';
+import { Step } from './step.ts';
 import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts';
 
-const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline'];
+const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline', 'undo', 'onExhausted'];
+/** With these reasons a call has failed for good. With the others, its handler has not dealt with it. */
+const FINAL: readonly unknown[] = ['failed', 'cancelled', 'timeout', 'expired'];
+/** A schema has refused the event, as after a deploy. */
+const INVALID: readonly unknown[] = [USAGE_CODE, 'invalid-event'];
 
 export function emit(replay: Replay, name: string, topic: TopicRef, event: EventInit): void {
   const request = new Emit(replay, 'emit', name, topic, event);
@@ -34,7 +39,7 @@ export function call(
   event: EventInit,
   options: CallOptions = {},
 ): Promise<never> {
-  const request = Object.assign(new Call(replay, 'call', name, topic, event), { options: { ...options } });
+  const request = new Call(replay, name, topic, event, { ...options });
   return replay.add(request, request.fault ?? faultInOptions(options, CALL_OPTIONS) ?? faultInCancel(options, event));
 }
 
@@ -93,8 +98,18 @@ class Emit extends Send {
   }
 }
 
-class Call extends Send {
-  options: CallOptions = {};
+export class Call extends Send {
+  readonly options: CallOptions;
+  /** Runs its undo, if it has one. */
+  readonly undoer: Step | undefined;
+
+  constructor(replay: Replay, name: string, topic: TopicRef, event: EventInit, options: CallOptions) {
+    super(replay, 'call', name, topic, event);
+    this.options = options;
+    this.undoer =
+      options.undo &&
+      new Step(replay, name, () => {}, { undo: async (_, call) => await options.undo?.(await this.#reply(), call) });
+  }
 
   async begin(run: Run): Promise<void> {
     await this.checked();
@@ -102,14 +117,27 @@ class Call extends Send {
   }
 
   override start(run: Run, record: StoredStep): void {
-    const { cancelWith, timeoutMs, pipeline } = this.options;
+    record.heldIn = undefined;
+    if (record.task !== undefined) return run.redriveTask(record);
+    const { workflow, pipeline: caller, key } = this.replay.services;
+    const { cancelWith, timeoutMs, pipeline, onExhausted = workflow.retry.onExhausted } = this.options;
     const { partitionkey = this.event.subject } = this.event;
     const round = record.round === undefined ? '' : `.${record.round}`;
-    const workflowstep = digestOf(run.head.id, round, this.id);
-    const event = { ...this.event, workflowstep, workflowcall: round === '' ? 'first' : 'retry' };
-    if (cancelWith !== undefined && partitionkey !== undefined)
-      record.cancel = this.addressed({ type: cancelWith, partitionkey }, `${round}:cancel`);
-    const request = { ...this.addressed(event, round), pipeline };
+    const event = {
+      ...this.event,
+      workflowstep: callIdOf(run.head, record),
+      workflowcall: (record.round ?? record.repeat) === undefined ? 'first' : 'retry',
+      workflowparent: `${caller}/${encodeURIComponent(Buffer.from(key).toString())}`,
+    };
+    if (cancelWith !== undefined && partitionkey !== undefined) {
+      const withdraws = event.workflowstep + (run.head.cause ?? '');
+      record.cancel = this.addressed({ type: cancelWith, partitionkey, withdraws }, `${round}:cancel`);
+      Object.assign(event, { withdrawid: withdraws });
+    }
+    if (this.undoer !== undefined) record.hasUndo = true;
+    if (onExhausted === 'throw') record.throwsIfExhausted = true;
+    record.child = { topic: this.topicName, key: partitionkey?.toString(), pipeline };
+    const request = { ...this.addressed(event, round), pipeline, staysOpen: run.isVersioned, repeat: record.repeat };
     run.startTask(record, { request, timeoutMs: timeoutMs === undefined ? undefined : Math.max(1, timeoutMs) });
   }
 
@@ -120,22 +148,47 @@ class Call extends Send {
       return { value: await replay.accepted(record, schema, record.result, `the reply of ${labelOf(this)}`) };
     const checked = await check(schema, copyOf(record.result), 'its reply');
     if ('value' in checked) record.output = writeOutput(record.result, checked.value);
+    else if (replay.run.isVersioned) replay.refuse(new UsageError(`${labelOf(this)}: ${messageOf(checked.error)}`));
     else Object.assign(record, { status: 'failed', error: messageOf(checked.error), code: 'invalid-result' });
     if (!replay.run.isFull) replay.run.save(record);
     return 'value' in checked ? checked : { error: stepErrorOf(record) };
   }
+
+  async #reply(): Promise<unknown> {
+    const result = this.record?.result;
+    const schema = typeof this.topic === 'string' || result === undefined ? undefined : this.topic.reply;
+    const checked = await check(schema, copyOf(result), 'its reply');
+    return 'value' in checked ? checked.value : copyOf(result);
+  }
 }
 
 export function endCall(run: Run, record: StoredStep, { result, error }: TaskOutcome): void {
-  // After a timeout the child may still run, so a failure of the run cancels it.
-  if (error?.code !== 'timeout') delete record.cancel;
-  if (error === undefined) run.end(record, 'done', { result });
-  else run.end(record, 'failed', failureOf(error));
+  // The run is being undone, and has only waited to learn what to undo.
+  const isLate = record.lastAttempt !== undefined;
+  if (error === undefined) {
+    delete record.cancel;
+    return run.end(record, isLate ? 'abandoned' : 'done', { result });
+  }
+  const failure = { ...failureOf(error), stack: stackOf(error.cause) };
+  const { name, code } = propertiesOf(error.cause);
+  const isOpen = run.isVersioned && error.code === 'dead-letter';
+  const isFinal = FINAL.includes(error.code) || (name === 'NonRetryableError' && !INVALID.includes(code));
+  if (run.isVersioned && !isFinal && !isLate && !record.throwsIfExhausted) {
+    if (!isOpen) Object.assign(record, { task: undefined, repeat: (record.repeat ?? 0) + 1 });
+    return error.code === 'discarded' ? void run.save(record) : run.hold(record, failure);
+  }
+  if (isOpen) run.abortTask(record);
+  // After a timeout the child may still run, and so may a dead letter. So a failure of the run cancels it.
+  if (error.code !== 'timeout' && !(isOpen && !isFinal)) delete record.cancel;
+  if (error.isUncertain) record.isUncertain = true;
+  else if (isLate) record.hasNoEffect = true;
+  run.end(record, isLate ? 'abandoned' : 'failed', failure);
 }
 
 export function cancelChild(run: Run, record: StoredStep): void {
   if (record.cancel === undefined) return;
   run.emit(record.cancel);
+  record.isCancelled = true;
   delete record.cancel;
   run.save(record);
 }

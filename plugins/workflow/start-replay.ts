@@ -1,17 +1,17 @@
-/** Calls `run` with its context. `map`, `now` and `log` need no records, so they are here in full. */
+/** Calls `run` with its context. `show`, `now` and `log` need no records, so they are here in full. */
 
 import type { PluginLog } from '../../core/hooks/index.ts';
+import { map, race } from './branches.ts';
 import type { WaitOptions } from './context.ts';
-import { UsageError } from './errors.ts';
-import { faultInOptions } from './options.ts';
+import { misfitOf } from './fit.ts';
+import type { SimilarWaits } from './old-rules/lost-waits.ts';
 import { Replay, type RunServices } from './replay.ts';
 import type { Run } from './run.ts';
 import { scopes } from './scope.ts';
 import { call, emit } from './send.ts';
 import { step } from './step.ts';
-import { type SimilarWaits, sleep, sleepUntil, waitFor } from './waits.ts';
-
-const MAP_CONCURRENCY = 10;
+import { asStored } from './values.ts';
+import { sleep, sleepUntil, waitFor } from './waits.ts';
 
 export async function startReplay(run: Run, services: RunServices): Promise<Replay> {
   const replay = new Replay(run, services);
@@ -25,41 +25,18 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
     emit: (name, topic, event) => emit(replay, name, topic, event),
     call: (name, topic, event, options) => call(replay, name, topic, event, options),
     map: (items, each, options) => map(replay, items, each, options),
+    race: (branches) => race(replay, branches),
+    show: (json) => show(replay, json),
+    version: run.head.version ?? 0,
     now: () => replay.nowMs,
     log: logOf(replay),
   });
+  if (run.isVersioned) replay.misfit = await misfitOf(replay);
   return replay;
 }
 
-async function map<Item, Result>(
-  replay: Replay,
-  items: Iterable<Item>,
-  each: (item: Item, index: number) => Result | PromiseLike<Result>,
-  options: { readonly concurrency?: number | undefined } = {},
-): Promise<Result[]> {
-  const scope = scopes.getStore() ?? replay.services;
-  const isValid = typeof items?.[Symbol.iterator] === 'function' && typeof each === 'function';
-  const fault = isValid ? faultInOptions(options, ['concurrency']) : 'needs a list and a function';
-  if (fault !== null) throw new UsageError(`map ${fault}`);
-  const { concurrency = MAP_CONCURRENCY } = options;
-  if (!(concurrency >= 1)) throw new UsageError(`map needs at least 1 for concurrency, found ${concurrency}`);
-  const [all, outer] = [[...items], scopes.getStore()?.items];
-  const rest = all.entries();
-  const results: Result[] = [];
-  const errors: unknown[] = [];
-  const work = async (): Promise<void> => {
-    for (const [index, item] of rest) {
-      if (errors.length > 0) return;
-      try {
-        results[index] = await scopes.run({ ...scope, items: new Map(outer).set(all, index) }, each, item, index);
-      } catch (error) {
-        if (errors.push(error) === 1 && scopes.getStore()?.inside === undefined) replay.onItemError(error);
-      }
-    }
-  };
-  await Promise.all(Array.from({ length: Math.min(concurrency, all.length) }, work));
-  if (errors.length > 0) throw errors[0];
-  return results;
+function show(replay: Replay, json: unknown): void {
+  if (replay.accepts('show')) replay.shown = { value: asStored(json, 'the value of show') };
 }
 
 function logOf(replay: Replay): PluginLog {

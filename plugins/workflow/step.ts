@@ -4,7 +4,7 @@
  * 1. `step` gives `run` a promise. If the run has the step's outcome already, the replay settles it with that.
  * 2. Otherwise `begin` and `start` commit a pending record with a task. So a step that may have run is always on record.
  * 3. The runtime calls `attempt` beside the key, and takes care of the timeout, the backoff and the count.
- * 4. `endStep` stores the task's outcome in the record, and the replay settles the promise.
+ * 4. `endStep` stores the task's outcome in the record, and the replay settles the promise. If its attempts are used up, it is held.
  *
  * An undo is a second task of the same record.
  */
@@ -12,8 +12,8 @@
 import { AsyncResource } from 'node:async_hooks';
 import { NonRetryableError, type TaskContext, type TaskOutcome, type TaskSetting } from '../../core/hooks/index.ts';
 import type { StepContext, StepOptions } from './context.ts';
-import { failureOf, messageOf, propertiesOf, USAGE_CODE } from './errors.ts';
-import { causeIn } from './ids.ts';
+import { failureOf, isDeclared, messageOf, propertiesOf, USAGE_CODE } from './errors.ts';
+import { callIdOf, causeIn } from './ids.ts';
 import { faultInOptions, RETRY_OPTIONS } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
@@ -26,6 +26,8 @@ const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs
 const TIMEOUT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 2 ** 31 - 1;
 const SKIPPED = 'step-skipped';
+/** A task's error loses its class, so this code carries the news that the step has declared its failure. */
+const DECLARED = 'step-declared';
 /** What an HTTP header carries unchanged. */
 const HEADER_VALUE = /^[\t\x20-\x7e\x80-\xff]*(?<![\t ])$/;
 
@@ -61,6 +63,9 @@ export class Step extends Request {
   override start(run: Run, record: StoredStep): void {
     if (this.options.undo !== undefined) record.hasUndo = true;
     if (this.options.abortOnCancel) record.abortOnCancel = true;
+    if (this.options.onExhausted === 'throw') record.throwsIfExhausted = true;
+    if (record.heldIn !== undefined && record.undo === undefined)
+      Object.assign(record, { heldIn: undefined, attempts: 0 });
     run.startTask(record, taskOf(this.options, record.undo ?? record));
   }
 
@@ -72,7 +77,7 @@ export class Step extends Request {
       const value = await this.#call({ warn, inside: label }, () => this.#action(this.#contextOf(record, task)));
       return asStored(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
-      if (!this.#isRetried(record, task, error)) throw error;
+      if (!this.#isRetried(record, task, error)) throw this.replay.run.isVersioned ? marked(error) : error;
       // For the record of a step that succeeds later. It is not worth a commit.
       record.error = messageOf(error);
       if (isLast()) throw skipped(`it is not retried, because its run is ending: ${messageOf(error)}`);
@@ -85,7 +90,8 @@ export class Step extends Request {
   async undo(record: StoredStep, task: TaskContext): Promise<unknown> {
     const { warn } = this.replay.services;
     const inside = `the undo of ${labelOf(record)}`;
-    const context = { ...this.#contextOf(record, task), stepId: this.#idOf(record, 'step') };
+    const stepId = record.kind === 'call' ? callIdOf(this.replay.run.head, record) : this.#idOf(record, 'step');
+    const context = { ...this.#contextOf(record, task), stepId };
     const emits: Scope['emits'] = [];
     try {
       await this.#call({ warn, inside, emits }, () => this.options.undo?.(copyOf(record.result), context));
@@ -107,13 +113,14 @@ export class Step extends Request {
     return this.#caller.runInAsyncScope(() => scopes.run(scope, async () => await act()));
   }
 
-  #contextOf(record: StoredStep, { attempt, signal, write, checkpoint, resumed }: TaskContext): StepContext {
-    const id = this.#idOf(record, record.undo === undefined ? 'step' : 'undo');
+  #contextOf(record: StoredStep, { attempt, signal, write, checkpoint, resumed: own }: TaskContext): StepContext {
+    const id = this.#idOf(record, record.undo === undefined ? 'step' : `undo${record.kind ?? ''}`);
+    const resumed = own !== undefined || record.undo !== undefined ? own : copyOf(record.checkpoint);
     return { id, attempt: attempt + ((record.undo ?? record).attempts ?? 0), signal, write, checkpoint, resumed };
   }
 
   /** The `*` keeps an escaped name apart from a name that only looks like one. */
-  #idOf({ name, nth = 1, round, hasRawId }: StoredStep, kind: 'step' | 'undo'): string {
+  #idOf({ name, nth = 1, round, hasRawId }: StoredStep, kind: string): string {
     const tail =
       hasRawId || HEADER_VALUE.test(name) ? `:${name}` : `*:${encodeURIComponent(Buffer.from(name).toString())}`;
     return `${this.replay.run.head.id}${round === undefined ? '' : `.${round}`}:${kind}:${nth}${tail}`;
@@ -126,15 +133,27 @@ export class Step extends Request {
   }
 }
 
-export function endStep(run: Run, record: StoredStep, { result, error, attempt }: TaskOutcome): void {
-  const attempts = (record.attempts ?? 0) + attempt;
-  if (error === undefined) return run.end(record, 'done', { attempts, result });
+export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): void {
+  const { result, error, checkpoint = record.checkpoint } = outcome;
+  const attempts = (record.attempts ?? 0) + outcome.attempt;
+  if (error === undefined) return run.end(record, 'done', { attempts, result, checkpoint: undefined });
   if (error.isUncertain || error.code === USAGE_CODE) record.isUncertain = true;
-  if (error.code !== SKIPPED && record.lastAttempt !== 0)
-    return run.end(record, 'failed', { attempts, ...failureOf(error) });
-  // It stays pending: the run abandons it, or starts it again if `run` asks for it.
+  record.checkpoint = checkpoint;
   delete record.task;
-  run.save(Object.assign(record, { attempts: attempts - 1 }));
+  // It stays pending: the run abandons it, or starts it again if `run` asks for it.
+  if (error.code === SKIPPED || record.lastAttempt === 0)
+    return void run.save(Object.assign(record, { attempts: attempts - 1 }));
+  if (error.code === DECLARED) return run.end(record, 'failed', { attempts, ...failureOf(error.cause) });
+  // Its own work has succeeded if only its result is invalid, so a fallback would do that again.
+  const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.isJob || run.head.undoing);
+  if (mayFail || !run.isVersioned) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
+  else run.hold(record, { attempts, ...failureOf(error) });
+}
+
+function marked(error: unknown): unknown {
+  const { retryable, stack } = propertiesOf(error);
+  if (retryable !== false || !isDeclared(error)) return error;
+  return Object.assign(new NonRetryableError(messageOf(error), { cause: error }), { code: DECLARED, stack });
 }
 
 /** Ends a task without failing its step. */

@@ -1,13 +1,15 @@
 /**
  * One call of the handler for a run. The handler records what has happened, and `proceed` takes the run as far as one commit allows:
  *
- *     advance ─┬─ run returns ─────────────▶ wait for running steps ──────────▶ done
- *        ▲     └─ run throws, or a cancel ─▶ wait for running steps ─▶ undo ──▶ failed, cancelled
- *        └─────────────────────────────── reset steps ◀── retryRun ─────────────┘
+ *     advance ─┬─ run returns ──────────────────▶ wait for running steps ──────────▶ done
+ *        ▲     ├─ a declared error, or a cancel ─▶ wait for running steps ─▶ undo ──▶ failed, cancelled
+ *        │     └─ any other error, or code that does not fit ─▶ held
+ *        └──────────────────────── a retry ◀────────────────────┘
  *
- * Each phase stops when the commit is full, and a timer continues it. A run that cannot continue is stuck: it waits for a redrive.
+ * Each phase stops when the commit is full, and a timer continues it.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import {
   faultInReply,
   type LaterReply,
@@ -17,12 +19,21 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import type { CachedRun, RunningAttempt } from './cache.ts';
-import { messageOf, propertiesOf, UnsupportedError, UsageError } from './errors.ts';
+import { StepError } from './context.ts';
+import { isDeclared, messageOf, propertiesOf, recordOf, stackOf, UnsupportedError, UsageError } from './errors.ts';
+import { noteConsumed } from './fit.ts';
+import { failureOfJob, isExhaustedJob, resetJob } from './job-rules.ts';
+import { stuckText } from './old-rules/dead-letter.ts';
+import { deployFault } from './old-rules/error-classes.ts';
+import { withoutLosers } from './old-rules/lost-waits.ts';
+import { beginRewind, resetSteps } from './old-rules/rewind.ts';
+import { awaitsOnFailure, errorOfRun } from './on-failure.ts';
+import { allowFix, nextLookMs, refuseIfIdle } from './plain-awaits.ts';
 import type { Replay, Request } from './replay.ts';
-import { beginRetry, resetSteps } from './retry.ts';
 import { RUN_MAX, type Run, type StoredEvent, type StoredStep } from './run.ts';
-import { idOf, labelOf } from './run-state.ts';
+import { hasEnded, idOf, labelOf, ON_FAILURE } from './run-state.ts';
 import { cancelChild } from './send.ts';
+import { awaitsReply, stopAfter, stopStep } from './stop.ts';
 import { undoNext } from './undo.ts';
 import { asStored, check } from './values.ts';
 import { endNextWait, hasFired } from './waits.ts';
@@ -30,6 +41,7 @@ import { endNextWait, hasFired } from './waits.ts';
 /** Of all replies in one commit. */
 const REPLIES_CHARS_MAX = 26_000_000;
 const NAMED_MAX = 5;
+const DEFAULT_PRIORITY = 3;
 
 export class Turn {
   readonly cached: CachedRun;
@@ -39,6 +51,8 @@ export class Turn {
   /** Its data is the time that it was set for. So firing it early ends the wait that it belongs to, and no other. */
   timer: Timer | undefined;
   event: StoredEvent | undefined;
+  /** It has replaced the key's run. */
+  hasReplaced = false;
   readonly #running: () => Iterable<RunningAttempt>;
   #wakeAtMs = Infinity;
   /** Set if a deploy has dropped or renamed some of the pending steps: the others. */
@@ -54,49 +68,94 @@ export class Turn {
     const { run, timers, replies } = this;
     const labels = run.labels(this.cached.toUndo?.at(-1), this.#awaited);
     const trace = (run.start && traceOf(run.start.event)) ?? undefined;
-    return Object.assign(run.takeChanges(), { labels, timers, trace }, replies.length > 0 && { replies });
+    const priority = run.start && (run.start.event.priority ?? DEFAULT_PRIORITY);
+    return Object.assign(run.takeChanges(), { labels, timers, trace, priority }, replies.length > 0 && { replies });
   }
 
   async proceed(): Promise<void> {
     const { run } = this;
     const { head } = run;
-    // Setting the timer again would void its dead letter.
-    if (head.stuck?.hasLetter) return;
+    // Its timers stay as they are: setting one again would void a dead letter.
+    if (run.isStopped) return;
     this.timers.forget = null;
-    if (head.retry !== 'resetting' || resetSteps(run)) {
+    this.#wakeAtMs = Infinity;
+    if (head.dueAtMs !== undefined && (head.undoing || this.#isDue(head.dueAtMs))) delete head.dueAtMs;
+    if (head.dueAtMs === undefined && (head.retry !== 'resetting' || resetSteps(run))) {
       if (!head.stuck && !head.undoing && !run.result) await this.#advance();
       if (!head.stuck && (head.undoing || run.result)) await this.#finish();
     }
     const atMs = run.isFull || head.stuck || head.retry === 'resetting' ? run.nowMs : this.#wakeAtMs;
-    if (head.status !== 'running' || atMs === Infinity) this.timers.continue = null;
+    if (head.status !== 'running' || atMs === Infinity || run.isStopped) this.timers.continue = null;
     else this.timers.continue = { at: atMs, data: atMs };
   }
 
-  cancel(): void {
+  get isInStep(): boolean {
+    return this.#runningAttempts().size > 0;
+  }
+
+  /** @param why  becomes the run's error */
+  cancel(why: string): void {
     const { head } = this.run;
     head.undoing = 'cancelled';
-    head.error = `the run was cancelled by event ${JSON.stringify(this.cached.services.workflow.cancelOn)}`;
+    head.error = why;
     if (!head.stuck && this.run.pending.size > 0) head.isCancelling = true;
+    if (head.stuck) this.cached.replay = null;
     delete head.stuck;
   }
 
   abortOnCancel(): void {
     for (const { step } of this.#running()) {
       const record = this.run.steps.get(step);
-      if (record?.abortOnCancel && record.task !== undefined) this.#stopAfter(record, 0);
+      if (record?.abortOnCancel && record.task !== undefined) stopAfter(this.run, record, 0);
     }
   }
 
+  /** Releases all that is held. Only a job, or a run without a `version`, continues after a failure. */
   retry(): void {
-    beginRetry(this.run, this.cached.services.warn);
-    Object.assign(this.cached, { replay: null, toUndo: null });
+    const { run, cached } = this;
+    const { head } = run;
     this.timers.retry = null;
+    if (head.stuck || run.held.size > 0) {
+      delete head.stuck;
+      this.#countRetry();
+    }
+    const ending = head.undoing ?? head.status;
+    if (run.isVersioned ? !head.isJob || ending !== 'failed' : ending !== 'failed' && ending !== 'cancelled') return;
+    // A run that is being undone finishes that first.
+    if (!hasEnded(head)) return void Object.assign(head, { retry: head.retry ?? 'requested' });
+    const last = run.steps.get(idOf(ON_FAILURE));
+    if (last !== undefined) run.remove(last);
+    for (const name of ['endedAtMs', 'error', 'stack', 'failure', 'isExpected', 'retry'] as const) delete head[name];
+    head.status = 'running';
+    if (head.isJob) resetJob(run);
+    else beginRewind(run, cached.services.warn);
+    this.#countRetry();
+  }
+
+  #countRetry(): void {
+    const { head, held } = this.run;
+    head.retries = (head.retries ?? 0) + 1;
+    head.held = undefined;
+    held.clear();
+    Object.assign(this.cached, { replay: null, toUndo: null });
+  }
+
+  /** Stops the whole run until a retry. @param why  says why a deploy is at fault */
+  hold(error: unknown, why?: string): void {
+    const { head, start, isVersioned } = this.run;
+    // An error would undo a parent.
+    const rejectsCallers = !isVersioned && why === undefined && start?.event.workflowcall === undefined;
+    head.stuck = { error: [why, messageOf(error)].filter(Boolean).join(': '), stack: stackOf(error), rejectsCallers };
+    if (isVersioned && this.run.result === undefined) delete head.hasReturned;
+    if (!isVersioned) this.cached.services.warn('stuck', stuckText(head.stuck), error);
   }
 
   /** Gives all callers the run's result or error. */
   answer(): void {
     const { head, result } = this.run;
-    const callers = head.callers.splice(0);
+    // A parent that the job's failure holds still waits for its retry.
+    const isKept = isExhaustedJob(this.run) && this.run.start?.event.workflowcall !== undefined;
+    const callers = isKept ? head.callers : head.callers.splice(0);
     if (callers.length === 0) return;
     const reply = result?.value;
     const json = JSON.stringify(reply) ?? '';
@@ -112,22 +171,28 @@ export class Turn {
       status === 'done'
         ? `the run is done, but ${fault}: read its result with stateOf`
         : [error, stuck && stuckText(stuck)].filter(Boolean).join('; then ');
-    return new RequestError(status === 'cancelled' ? 'cancelled' : 'failed', message);
+    const reason = status === 'cancelled' ? status : isExhaustedJob(this.run) ? 'dead-letter' : 'failed';
+    return Object.assign(
+      new RequestError(reason, message),
+      status === 'failed' && { cause: errorOfRun(this.run.head) },
+    );
   }
 
   /** Gives `run` everything that it can have now, and starts what it then waits for. */
   async #advance(): Promise<void> {
     const { run } = this;
     const replay = await this.cached.replayed();
+    if (replay.misfit !== null) return this.#holdMisfit(replay, replay.misfit);
+    let hasClosed = false;
     do {
       while (replay.outcome === null && (await replay.settleNext()));
-      if (replay.outcome === null && replay.open.size === 0) {
-        const fix = 'move it into a step, because run is called again from the top';
-        replay.refuse(new UsageError(`run awaits something other than step, sleep or waitFor: ${fix}`));
+      if (replay.outcome === null) refuseIfIdle(replay);
+      if (replay.outcome === null && replay.misuse === null) {
+        hasClosed = this.#closeLosers(replay);
+        await this.#record(replay, replay.unrecorded);
       }
-      if (replay.outcome === null && replay.misuse === null) await this.#record(replay, replay.unrecorded);
       if (replay.outcome !== null || replay.misuse !== null) return await this.#conclude(replay);
-    } while (!run.isFull && (await endNextWait(replay, this.timer, this.event)));
+    } while (!run.isFull && (hasClosed || (await endNextWait(replay, this.timer, this.event))));
     for (const request of replay.unstarted) {
       const { record } = request;
       if (record === undefined || !run.hasRoomForTask) break;
@@ -135,9 +200,37 @@ export class Turn {
       request.start?.(run, record);
       replay.update(request);
     }
-    this.#wakeAtMs = Math.min(this.#wakeAtMs, replay.waiting.nextDeadlineMs);
+    this.#wakeAtMs = Math.min(this.#wakeAtMs, replay.waiting.nextDeadlineMs, run.nowMs + nextLookMs(replay));
     if (run.pending.size > replay.open.size)
       this.#awaited = new Set([...run.pending].filter((record) => replay.requests.has(idOf(record))));
+  }
+
+  /** A bug on the way explains the missing steps better. */
+  #holdMisfit({ misuse, outcome, services }: Replay, misfit: string): void {
+    const error = misuse ?? propertiesOf(outcome).error;
+    const isNewer = (this.run.head.version ?? 0) > (services.workflow.version ?? 0);
+    if (error === undefined || isDeclared(error) || isNewer) this.hold(misfit);
+    else this.hold(error, 'run has failed at a point that it had already passed');
+  }
+
+  /** @returns whether one of them has ended */
+  #closeLosers(replay: Replay): boolean {
+    const { size } = replay.losers;
+    const running = size > 0 ? this.#runningAttempts() : undefined;
+    for (const request of replay.losers) {
+      const { record } = request;
+      if (record === undefined || this.run.isFull) break;
+      record.hasLost = true;
+      stopStep(this.run, record, (!record.abortOnCancel && running?.get(request.id)) || 0);
+      if (record.status !== 'pending') replay.update(request);
+    }
+    return replay.losers.size < size;
+  }
+
+  #show(replay: Replay): void {
+    if (replay.shown !== undefined && !isDeepStrictEqual(replay.shown.value, this.run.extras.shown?.value))
+      this.run.setExtra('shown', replay.shown);
+    replay.shown = undefined;
   }
 
   /** @returns false if the commit is full before all have their records */
@@ -146,6 +239,7 @@ export class Turn {
     try {
       for (const request of requests) {
         if (run.isFull) return false;
+        if (request.record?.hasLost && replay.isBlocked) continue;
         if (request.record === undefined && (run.steps.size >= RUN_MAX.steps || run.head.bytes > RUN_MAX.bytes)) {
           const limit = `a run holds at most ${RUN_MAX.steps} steps and ${RUN_MAX.bytes} bytes`;
           throw new UnsupportedError(`${labelOf(request)} does not fit, because ${limit}: split the work with call`);
@@ -156,6 +250,9 @@ export class Turn {
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
       replay.refuse(error);
+    } finally {
+      noteConsumed(replay);
+      this.#show(replay);
     }
     return true;
   }
@@ -173,16 +270,23 @@ export class Turn {
     const { outcome } = replay;
     const errorOf = (): unknown => replay.misuse ?? propertiesOf(outcome).error;
     const returned = outcome !== null && 'value' in outcome ? outcome : null;
-    const deployFault = returned === null ? replay.deployFault(errorOf()) : undefined;
-    if (deployFault !== undefined) return this.#getStuck(errorOf(), deployFault);
+    const { isVersioned } = this.run;
+    if (!replay.isRepeating) this.#show(replay);
+    allowFix(replay);
+    // Nothing is recorded, so the fix is free to take another path from here.
+    if (isVersioned && (returned === null || replay.misuse !== null) && !isDeclared(errorOf()))
+      return this.hold(errorOf());
+    const fault = returned === null && !isVersioned ? deployFault(replay, errorOf()) : undefined;
+    if (fault !== undefined) return this.hold(errorOf(), fault);
     if (returned !== null) head.hasReturned = true;
     if (!(await this.#emitRest(replay))) return;
     if (returned !== null && replay.misuse === null) return await this.#onReturn(replay, returned.value);
     const error = errorOf();
-    if (head.hasReturned || error instanceof UnsupportedError) return this.#getStuck(error);
-    head.undoing = 'failed';
-    head.error = messageOf(error);
-    if (propertiesOf(error).retryable === false && !(error instanceof UsageError)) head.isExpected = true;
+    if (head.hasReturned || error instanceof (isVersioned ? UsageError : UnsupportedError)) return this.hold(error);
+    const step = error instanceof StepError ? error.step : undefined;
+    const failure = { error: messageOf(error), stack: stackOf(error), failure: { ...recordOf(error), step } };
+    Object.assign(head, { undoing: 'failed' }, failure, failureOfJob(this.run));
+    if (step === undefined && isDeclared(error)) head.isExpected = true;
     replay.services.warn('failed', `the run has failed: ${head.error}`, error);
   }
 
@@ -195,7 +299,7 @@ export class Turn {
       if ('error' in checked) throw checked.error;
       this.run.setResult({ value });
     } catch (error) {
-      return this.#getStuck(error);
+      return this.hold(error);
     }
     const isForgotten = (request: Request) =>
       request.kind !== 'emit' && (replay.open.has(request) || !request.use.isAwaited);
@@ -204,37 +308,34 @@ export class Turn {
 
   #reportForgotten(replay: Replay, requests: readonly Request[]): void {
     const { services, unrecorded } = replay;
-    const wonAt = requests.length === 0 ? 0 : orderOfLastWinner(replay);
-    // `waitFor(type).then(…)` listens for an event that need not come. A wait in `Promise.all` or a helper loses a race unnoticed.
-    const mayStayOpen = ({ kind, use, record }: Request) =>
-      kind === 'waitFor' && use.isAwaited && (use.awaits === 0 || (record !== undefined && record.order < wonAt));
-    const names = requests.filter((request) => !mayStayOpen(request) && !request.use.hasLost).map(labelOf);
+    const names = withoutLosers(replay, requests)
+      .filter(({ hasLost }) => !hasLost)
+      .map(labelOf);
     unrecorded.clear();
     if (names.length === 0) return;
     const named =
       names.slice(0, NAMED_MAX).join(', ') + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '');
-    const fix = 'Unless it has lost a race, put await before it, and use for...of or map instead of forEach';
+    const fix = 'Use race instead of Promise.race, or put await before it, and use for...of or map instead of forEach';
     const text = `${named} ${names.length > 1 ? 'are' : 'is'} not awaited: run has returned, and what has not started is left out`;
     services.warn(`await ${names[0]}`, `${text}. ${fix}`);
-  }
-
-  /** @param deployFault  says why a deploy is at fault. Callers then keep waiting, as a parent always does: an error would undo it */
-  #getStuck(error: unknown, deployFault?: string): void {
-    const { head, start } = this.run;
-    const rejectsCallers = deployFault === undefined && start?.event.workflowcall === undefined;
-    head.stuck = { error: [deployFault, messageOf(error)].filter(Boolean).join(': '), rejectsCallers };
-    this.cached.services.warn('stuck', stuckText(head.stuck), error);
   }
 
   async #finish(): Promise<void> {
     const { run, cached } = this;
     const { head } = run;
-    if ((head.isCancelling || run.result) && !(await this.#passOnResults())) return;
-    if (!this.#stopSteps()) return;
-    delete head.isCancelling;
-    if (head.undoing && (await undoNext(cached, (atMs) => this.#isDue(atMs))) !== undefined) return;
-    if (head.undoing && head.retry === 'requested') return this.retry();
+    if (!run.steps.has(idOf(ON_FAILURE))) {
+      if ((head.isCancelling || run.result) && !(await this.#passOnResults())) return;
+      if (!this.#stopSteps()) return;
+      delete head.isCancelling;
+      if (head.undoing && (await undoNext(cached, this.#isDue)) !== undefined) return;
+    }
+    if (awaitsOnFailure(cached)) return;
     Object.assign(head, { status: head.undoing ?? 'done', undoing: undefined, endedAtMs: run.nowMs });
+    if (head.status !== 'done' && head.retry === 'requested') {
+      this.retry();
+      this.#wakeAtMs = run.nowMs;
+      return;
+    }
     this.timers.forget = { afterMs: cached.services.workflow.keepMs };
     this.answer();
   }
@@ -247,6 +348,7 @@ export class Turn {
   async #passOnResults(): Promise<boolean> {
     const { run } = this;
     const replay = await this.cached.replayed();
+    if (replay.misfit !== null) return true;
     while ((replay.outcome === null || run.result) && (await replay.settleNext()));
     if (run.result) {
       this.#reportForgotten(
@@ -267,17 +369,11 @@ export class Turn {
   /** Lets running attempts finish, and abandons everything else. @returns true once nothing is left */
   #stopSteps(): boolean {
     const { run } = this;
-    const running = new Map(Array.from(this.#running(), ({ step, attempt }) => [step, attempt]));
+    const running = this.#runningAttempts();
     for (const record of run.pending) {
       if (run.isFull) return false;
-      if (record.kind === undefined && record.task !== undefined) {
-        if (record.lastAttempt === undefined) this.#stopAfter(record, running.get(idOf(record)) ?? 0);
-      } else if (run.isUncommitted(record)) run.remove(record);
-      else {
-        run.abortTask(record);
-        run.end(record, 'abandoned');
-        if (run.head.undoing) cancelChild(run, record);
-      }
+      if (run.head.undoing && awaitsReply(run, record, this.#isDue, this.cached.services.warn)) continue;
+      stopStep(run, record, running.get(idOf(record)) ?? 0);
     }
     if (run.pending.size > 0) return false;
     if (!run.head.undoing || this.cached.toUndo !== null) return true;
@@ -285,31 +381,20 @@ export class Turn {
     return !run.isFull;
   }
 
-  #stopAfter(record: StoredStep, lastAttempt: number): void {
-    this.run.save(Object.assign(record, { lastAttempt }));
-    if (lastAttempt === 0) this.run.abortTask(record);
+  /** By step. */
+  #runningAttempts(): ReadonlyMap<string, number> {
+    return new Map(Array.from(this.#running(), ({ step, attempt }) => [step, attempt]));
   }
 
-  /** For a backoff without a task, as after an upgrade. If it is not due, the run wakes for it. */
-  #isDue(atMs: number): boolean {
+  /** If it is not due, the run wakes for it. */
+  readonly #isDue = (atMs: number): boolean => {
     if (atMs <= this.run.nowMs || hasFired(this.timer, atMs)) return true;
     this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs);
     return false;
-  }
-}
-
-/** Of the requests that may have won a race. */
-function orderOfLastWinner({ requests }: Replay): number {
-  let last = 0;
-  for (const { use, record } of requests.values()) if (use.isReceived) last = Math.max(last, record?.order ?? 0);
-  return last;
+  };
 }
 
 /** Data format 6 has committed an emit in the turn after its step. */
 function isPendingEmit({ kind, record }: Request): boolean {
   return kind === 'emit' && record?.dueAtMs !== undefined;
-}
-
-export function stuckText({ error }: { readonly error: string }): string {
-  return `${error}. Redrive its dead letter to continue`;
 }

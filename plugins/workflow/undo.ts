@@ -2,14 +2,13 @@
 
 import type { EmittedEvent, TaskOutcome } from '../../core/hooks/index.ts';
 import type { CachedRun } from './cache.ts';
-import { messageOf, messageWithCauses } from './errors.ts';
+import { messageOf, messageWithCauses, stackOf } from './errors.ts';
+import { skipTo } from './old-rules/skip-to-undo.ts';
 import type { Replay, Request } from './replay.ts';
 import { byOrder, type Run, type StoredStep } from './run.ts';
 import { idOf, labelOf } from './run-state.ts';
+import { Call } from './send.ts';
 import { Step } from './step.ts';
-
-/** How many steps without a record a replay may skip on its way to an undo. */
-const SKIPS_MAX = 1000;
 
 /** Starts the next undo, unless one is running or has failed. @returns its step; undefined once all are undone */
 export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boolean): Promise<StoredStep | undefined> {
@@ -35,21 +34,25 @@ export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boole
 
 export function endUndo(run: Run, record: StoredStep, { result, error, attempt }: TaskOutcome): void {
   record.undo = { status: 'pending', attempts: (record.undo?.attempts ?? 0) + attempt };
-  if (error !== undefined) return failUndo(run, record, messageWithCauses(error));
+  if (error !== undefined) return failUndo(run, record, messageWithCauses(error), stackOf(error));
   // `Step.undo` has returned them.
   record.undo.events = result as EmittedEvent[];
   run.save(record);
 }
 
-function failUndo(run: Run, record: StoredStep, error: string): void {
-  record.undo = { ...record.undo, status: 'failed', error };
+function failUndo(run: Run, record: StoredStep, error: string, stack?: string): void {
+  record.undo = { ...record.undo, status: 'failed', error, stack };
   run.stopAtUndo(run.save(record));
 }
 
 /** Includes the undos that a deploy has added. */
 async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
-  const mayHaveEffect = ({ kind, status, isUncertain, isReset, undo }: StoredStep) =>
-    kind === undefined && !isReset && (status !== 'failed' || isUncertain) && undo?.status !== 'done';
+  const mayHaveEffect = ({ kind, status, isUncertain, isReset, hasNoEffect, undo }: StoredStep) =>
+    (kind ?? 'call') === 'call' &&
+    !isReset &&
+    !hasNoEffect &&
+    (status !== 'failed' || isUncertain) &&
+    undo?.status !== 'done';
   const steps = [...cached.run.steps.values()].filter(mayHaveEffect).sort(byOrder);
   const last = steps.at(-1);
   if (last === undefined) return [];
@@ -60,40 +63,17 @@ async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
 
 /** @returns the step, or why `run` does not reach it */
 export async function findUndo(cached: CachedRun, record: StoredStep): Promise<Step | string> {
-  let replay = await cached.replayed();
-  let skipped = await replayUpTo(replay, record);
-  if (!replay.requests.has(idOf(record))) {
-    // If a step that a deploy has put in the way has failed the run, its error has ended this replay too.
-    const failed = [...cached.run.steps.values()].filter(
-      ({ status, order }) => status === 'failed' && order > record.order,
-    );
-    cached.replay = null;
-    replay = await cached.replayed();
-    skipped = await replayUpTo(replay, record, failed.sort(byOrder).at(-1));
-  }
+  const skipped = cached.run.isVersioned ? undefined : await skipTo(cached, record);
+  const replay = await cached.replayed();
+  // Also beyond the step: its undo may use variables that `run` assigns later.
+  while (await replay.settleNext());
   return stepWithUndo(replay, record) ?? whyMissing(replay, record, skipped);
 }
 
 function stepWithUndo(replay: Replay, record: StoredStep): Step | undefined {
   const request = replay.requests.get(idOf(record));
-  return request instanceof Step && request.options.undo !== undefined ? request : undefined;
-}
-
-/** Steps without a result that are in the way resolve with `undefined`. @returns the last of those */
-async function replayUpTo(replay: Replay, record: StoredStep, except?: StoredStep): Promise<Request | undefined> {
-  let skipped: Request | undefined;
-  for (let skips = 0; skips < SKIPS_MAX; ) {
-    // Also beyond the step: its undo may use variables that `run` assigns later.
-    while (await replay.settleNext(except));
-    if (replay.requests.has(idOf(record))) break;
-    const open = [...replay.open];
-    const next = open.find((request) => request.record === undefined) ?? open[0];
-    if (next === undefined) break;
-    if (next.record === undefined) skips += 1;
-    await replay.settle(next, { value: undefined });
-    skipped = next;
-  }
-  return skipped;
+  const step = request instanceof Call ? request.undoer : request;
+  return step instanceof Step && step.options.undo !== undefined ? step : undefined;
 }
 
 function whyMissing(replay: Replay, record: StoredStep, skipped: Request | undefined): string {

@@ -91,6 +91,14 @@ function lostIn(value: unknown): string | null {
 }
 
 /** Estimates the memory of a suspended run. Parsed JSON takes about three times its text, and `run` has a copy of each value. */
-export function heapBytesOf({ bytes, order }: { readonly bytes: number; readonly order: number }): number {
-  return (32 << 10) + 750 * order + 6 * bytes;
+export function heapBytesOf({
+  bytes,
+  order,
+  replacedUpTo = 0,
+}: {
+  readonly bytes: number;
+  readonly order: number;
+  readonly replacedUpTo?: number;
+}): number {
+  return (32 << 10) + 750 * (order - replacedUpTo) + 6 * bytes;
 }

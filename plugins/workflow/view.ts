@@ -3,10 +3,27 @@
  * upgraded in the same way, at its next turn.
  */
 
+import { unescape as unescaped } from 'node:querystring';
 import { isDeepStrictEqual } from 'node:util';
-import { type Entry, NonRetryableError, type StateView, type ViewedKey } from '../../core/hooks/index.ts';
+import {
+  type CloudEvent,
+  type Entry,
+  NonRetryableError,
+  type StateView,
+  type ViewedKey,
+} from '../../core/hooks/index.ts';
 import { isRetried } from './retry.ts';
-import { byOrder, Run, type RunHead, type StoredEvent, type StoredStart, type StoredStep, taskNameOf } from './run.ts';
+import {
+  byOrder,
+  isHeld,
+  isLeftover,
+  Run,
+  type RunHead,
+  type StoredEvent,
+  type StoredStart,
+  type StoredStep,
+  taskNameOf,
+} from './run.ts';
 import { issueInRun } from './run-schema.ts';
 import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from './run-state.ts';
 import { copyOf, heapBytesOf, sizeOf } from './values.ts';
@@ -14,8 +31,20 @@ import { copyOf, heapBytesOf, sizeOf } from './values.ts';
 /** Characters that are shown: all of a run that one state could hold. */
 const SHOWN_MAX = { all: 256 * 1024, early: 64 * 1024 } as const;
 const PAGE_MAX = 16;
-const HEAD = ['workflow', 'status', 'id', 'startedAtMs', 'endedAtMs', 'callers', 'undoing', 'error'] as const;
-const ATTEMPTS = ['status', 'attempts', 'error', 'dueAtMs', 'unavailableSinceMs', 'endedAtMs'] as const;
+const HEAD = [
+  'workflow',
+  'status',
+  'id',
+  'startedAtMs',
+  'endedAtMs',
+  'callers',
+  'undoing',
+  'error',
+  'dueAtMs',
+] as const;
+/** A program that writes a run back may not know these. */
+const RULES = ['version', 'isJob'] as const;
+const ATTEMPTS = ['status', 'attempts', 'error', 'stack', 'dueAtMs', 'unavailableSinceMs', 'endedAtMs'] as const;
 const STEP = [
   'kind',
   'name',
@@ -27,6 +56,8 @@ const STEP = [
   'cause',
   'isUncertain',
   'hasUndo',
+  'hasLost',
+  'child',
 ] as const;
 
 export const RUN_VIEW: StateView = {
@@ -35,7 +66,9 @@ export const RUN_VIEW: StateView = {
   show(state, key) {
     if (!isHead(state) && issueInRun(state) !== null) return state;
     const run = isHead(state) ? show(state, key) : (state as WorkflowRun);
-    return isRetried(run, key.labels) ? { ...run, status: 'running', error: undefined, endedAtMs: undefined } : run;
+    return isRetried(isHead(state) ? state : (state as WorkflowRun), key.labels)
+      ? { ...run, status: 'running', error: undefined, stack: undefined, endedAtMs: undefined }
+      : run;
   },
 
   store(shown, { state, entries }) {
@@ -70,23 +103,37 @@ function isHead(state: unknown): state is RunHead {
 
 function show(head: RunHead, key: ViewedKey) {
   const { entries } = key;
-  const { stepCount = 0, earlyCount = 0, error = head.stuck?.error } = head;
+  const { stepCount = 0, earlyCount = 0, held } = head;
+  const error = held ? [head.error, held.error].filter(Boolean).join('; then ') : (head.error ?? head.stuck?.error);
+  const shown = entries.get<Run['result']>('shown')?.value;
   const event = entries.get<StoredStart>('start')?.event;
   const result = head.status === 'done' ? entries.get<Run['result']>('result')?.value : undefined;
-  const early = fitting(key, 'early/', SHOWN_MAX.early, shownEvent).map(shownEvent);
-  const room = Math.max(SHOWN_MAX.all - JSON.stringify([event, result, early]).length, SHOWN_MAX.early);
-  const steps = fitting<StoredStep>(key, 'step/', room, shownStep)
+  const early = fitting(head, key, 'early/', SHOWN_MAX.early, shownEvent).map(shownEvent);
+  const room = Math.max(SHOWN_MAX.all - JSON.stringify([event, result, early, shown]).length, SHOWN_MAX.early);
+  const steps = fitting<StoredStep>(head, key, 'step/', room, shownStep)
     .sort(byOrder)
-    .map((step) => withAttempts(step, key));
+    .map((step) => (isHeld(head, step) ? { ...shownStep(step), isHeld: true } : withAttempts(step, key)));
   const leftOut = {
     stepsLeftOut: stepCount - steps.length || undefined,
     earlyLeftOut: earlyCount - early.length || undefined,
   };
-  return { ...pick(head, HEAD), error, event, steps, early, result, ...leftOut };
+  const more = {
+    status: held ? 'held' : head.status,
+    stack: (held ?? head.stuck ?? head).stack,
+    parent: parentOf(event),
+    shown,
+  };
+  return { ...pick(head, [...HEAD, ...RULES]), error, ...more, event, steps, early, result, ...leftOut };
+}
+
+function parentOf(event: CloudEvent | undefined): WorkflowRun['parent'] {
+  const [pipeline, key] = String(event?.workflowparent).split('/');
+  return pipeline === undefined || key === undefined ? undefined : { pipeline, key: unescaped(key) };
 }
 
 /** The newest steps or the oldest events. Pages begin small, because one entry may have megabytes. */
 function fitting<Value>(
+  head: RunHead,
   { entries }: ViewedKey,
   prefix: string,
   chars: number,
@@ -97,10 +144,12 @@ function fitting<Value>(
   for (let limit = 1; ; limit = Math.min(2 * limit, PAGE_MAX)) {
     const page: Entry<Value>[] = entries.list<Value>({ prefix, after, limit, reverse: prefix === 'step/' });
     for (const { name, value } of page) {
+      after = name;
+      if (isLeftover(head, name) && prefix === 'step/') return found;
+      if (isLeftover(head, name)) continue;
       left -= JSON.stringify(shown(value)).length + 1;
       if (left < 0) return found;
       found.push(value);
-      after = name;
     }
     if (page.length < limit) return found;
   }
@@ -128,20 +177,27 @@ function withAttempts(step: StoredStep, key: ViewedKey): StepRecord {
 /** Tasks that one commit cannot abort find no run, and do nothing. */
 function remove(run: Run) {
   for (const step of run.steps.values()) if (run.hasRoomForTask) run.abortTask(step);
-  const timers = { continue: null, forget: null, retry: null };
+  const timers = { continue: null, forget: null, retry: null, cancel: null };
   return { ...run.takeChanges(), state: null, entries: null, labels: null, timers };
 }
 
-function store(run: Run, given: WorkflowRun, isOld: boolean): void {
+function store(run: Run, shown: WorkflowRun, isOld: boolean): void {
   const { head } = run;
+  const given = { ...shown };
+  if (shown.status === 'held') Object.assign(given, { status: 'running', error: head.error ?? shown.error });
+  Object.assign(head, pick(given, RULES));
+  if (!isDeepStrictEqual(given.shown, run.extras.shown?.value)) run.setExtra('shown', { value: given.shown });
   if (given.status !== head.status || given.undoing !== head.undoing || given.id !== head.id)
-    for (const name of ['hasReturned', 'isCancelling', 'isExpected', 'retry', 'stuck'] as const) delete head[name];
+    for (const name of ['hasReturned', 'isCancelling', 'isExpected', 'retry', 'stuck', 'stack', 'failure'] as const)
+      delete head[name];
   for (const name of HEAD) Object.assign(head, { [name]: given[name] });
   if (head.status === 'running' && head.undoing === undefined) delete head.error;
   if (!isDeepStrictEqual(given.event, run.start?.event)) run.setStart(given.event && { event: given.event });
   const result = head.status === 'done' ? copyOf({ value: given.result }) : undefined;
   if (!isDeepStrictEqual(result, run.result) && (result !== undefined || !head.hasReturned)) run.setResult(result);
   storeSteps(run, given, isOld);
+  // An edit may change the path of `run`, so the next replay is not checked.
+  if (run.hasChanges) delete head.consumed;
   storeEarly(run, given);
 }
 

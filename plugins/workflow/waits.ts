@@ -7,13 +7,13 @@
 
 import { type CloudEvent, parseTime, type Timer } from '../../core/hooks/index.ts';
 import type { WaitOptions } from './context.ts';
-import { messageOf, UnsupportedError } from './errors.ts';
-import { Mailbox, type Match, sortedFields } from './open-waits.ts';
+import { messageOf } from './errors.ts';
+import { RacedWait, type SimilarWaits } from './old-rules/lost-waits.ts';
+import { type Match, sortedFields } from './open-waits.ts';
 import { faultInNumbers, faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredEvent, StoredStep } from './run.ts';
 import { labelOf } from './run-state.ts';
-import { scopes } from './scope.ts';
 import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts';
 import { WaitCounts } from './wait-counts.ts';
 
@@ -52,9 +52,6 @@ class Sleep extends Request {
   }
 }
 
-/** By type and `match`: the waits that a new one may repeat, the oldest first. */
-export type SimilarWaits = Map<string, Set<Wait>>;
-
 export function waitFor(replay: Replay, all: SimilarWaits, type: string, options: WaitOptions = {}): Promise<never> {
   const { startOn, cancelOn } = replay.services.workflow;
   const fault = [startOn, cancelOn].includes(type)
@@ -63,33 +60,7 @@ export function waitFor(replay: Replay, all: SimilarWaits, type: string, options
   const wait = new Wait(replay, type, fault === null ? options : {});
   if (fault !== null) return replay.add(wait, fault);
   if (!replay.accepts(wait)) return wait.promise;
-  const signature = JSON.stringify([type, wait.match]);
-  const similar = all.get(signature) ?? new Set();
-  let isUnclear = false;
-  for (const earlier of similar) {
-    const isOpen = replay.open.has(earlier);
-    const { lost } = earlier;
-    if (lost !== undefined && earlier.repeatedAfter !== replay.last && !wait.isInOtherItem(earlier)) {
-      earlier.repeatedAfter = replay.last;
-      // Without deadlines the two are one, so a long loop leaves no waits behind.
-      if (isOpen && (earlier.timeoutMs ?? wait.timeoutMs) === undefined) return earlier.promise;
-      wait.shared = earlier.shared;
-      wait.repeats = lost;
-      similar.delete(earlier);
-      isUnclear = false;
-      break;
-    }
-    if (isOpen) isUnclear ||= !wait.isBeside(earlier);
-    else if (earlier.use.isAwaited && lost === undefined) similar.delete(earlier);
-  }
-  if (isUnclear) {
-    const fix = 'tell them apart with match, or pass waitFor and sleep directly to Promise.race';
-    return replay.refuse(
-      new UnsupportedError(`${labelOf(wait)} may repeat an open wait, or need its own event: ${fix}`),
-    );
-  }
-  all.set(signature, similar.add(wait));
-  return replay.add(wait, null);
+  return wait.raced.join(all) ?? replay.add(wait, null);
 }
 
 /** JSON would drop an undefined field, and the wait would then take any event. */
@@ -110,15 +81,8 @@ function faultInMatch(match: unknown): string | null {
 class Wait extends Request {
   readonly timeoutMs: number | undefined;
   readonly match: Match;
-  /** The same for a wait that has lost a race, and those that repeat it. It holds the event that one of them has taken. */
-  shared = new Mailbox<Request>();
-  /** The wait that has lost a race, and whose event this one gets. */
-  repeats: Wait | undefined;
-  /** The replay's `last` when a wait has last repeated this one. */
-  repeatedAfter: Request | undefined | null = null;
+  readonly raced: RacedWait = new RacedWait(this);
   readonly #schema: WaitOptions['schema'];
-  readonly #calledAfter = this.replay.last;
-  readonly #items = scopes.getStore()?.items;
   /** The same for all waits of its type. */
   #counts: WaitCounts | undefined;
 
@@ -129,29 +93,11 @@ class Wait extends Request {
     this.#schema = schema;
   }
 
-  /** The lost wait that a repeat of this one stands for. It may still take an event after this one has timed out. */
-  get lost(): Wait | undefined {
-    if (this.use.hasLost) return this;
-    const passesOn = this.repeats?.use.hasLost && !this.replay.open.has(this) && this.record?.result === undefined;
-    return passesOn ? this.repeats : undefined;
-  }
-
   override nthAfter(before: Request | undefined): number | undefined {
     if (before instanceof Wait) this.#counts = before.#counts;
     this.#counts ??= new WaitCounts(this.replay.run, this.name);
     const nth = this.#counts.take(this.match);
     return nth === 1 ? undefined : nth;
-  }
-
-  /** Whether the earlier wait is surely still wanted. One inside an async function may have lost a race unnoticed. */
-  isBeside(earlier: Wait): boolean {
-    const cause = this.#calledAfter;
-    if (earlier.#calledAfter === cause || earlier.repeatedAfter === cause || !earlier.use.isAwaited) return true;
-    return this.isInOtherItem(earlier) || (cause !== undefined && earlier.use.siblings.includes(cause.use));
-  }
-
-  isInOtherItem(other: Wait): boolean {
-    return [...(this.#items ?? [])].some(([map, index]) => (other.#items?.get(map) ?? index) !== index);
   }
 
   begin(run: Run): void {
@@ -161,7 +107,7 @@ class Wait extends Request {
 
   override listen(): void {
     const { waiting } = this.replay;
-    waiting.listen(this.shared, this);
+    this.raced.listen();
     waiting.listen(waiting.mailboxFor(this.name, this.match), this);
   }
 
@@ -172,17 +118,12 @@ class Wait extends Request {
     run.removeEarly(found);
     this.replay.waiting.forget(found);
     if ('value' in checked) {
-      if (this.use.hasLost && this.shared.events.size === 0) this.#reportRival(found);
-      this.#share(found);
+      this.raced.onTaken(found);
       const output = writeOutput(event.data, checked.value);
       return run.end(record, 'done', { result: event, output, arrival: { number, storedAtMs } });
     }
     if (found === current) throw checked.error;
-    if (this.shared.events.has(found)) {
-      this.shared.waits.delete(this);
-      this.shared = new Mailbox();
-      this.listen();
-    }
+    this.raced.onRejected(found);
     this.replay.services.warn('schema', `${labelOf(this)} drops an early event: ${messageOf(checked.error)}`);
   }
 
@@ -193,23 +134,9 @@ class Wait extends Request {
     const event = result as CloudEvent;
     const data = await replay.accepted(record, this.#schema, event.data, `the event of ${labelOf(this)}`);
     if (output === undefined && !replay.run.isFull) replay.run.save(record);
-    this.#share({ event, atMs, number: 0, storedAtMs: atMs, ...arrival });
+    for (const { taken } of this.branches) taken.push(`event ${JSON.stringify(event.id)} of ${labelOf(this)}`);
+    this.raced.share({ event, atMs, number: 0, storedAtMs: atMs, ...arrival });
     return { value: data === undefined && event.data === undefined ? { ...event } : { ...event, data } };
-  }
-
-  #share(taken: StoredEvent): void {
-    this.shared.events.clear();
-    this.replay.waiting.deliver(this.shared, taken);
-  }
-
-  /** A lost wait keeps its event for a repeat, so a later wait with another `match` misses it. */
-  #reportRival(taken: StoredEvent): void {
-    const { waiting, services } = this.replay;
-    const wanted = waiting.waitsFor(taken).filter(({ use }) => !use.hasLost);
-    const [rival] = wanted;
-    if (rival === undefined || wanted.some((wait) => this.shared.waits.has(wait))) return;
-    const found = `${labelOf(this)} has lost a race, and still takes an event that ${labelOf(rival)} waits for`;
-    services.warn('lost wait', `${found}: give it a timeoutMs, or tell them apart with match`);
   }
 }
 

@@ -193,12 +193,21 @@ function changedEntries({ texts }: EntryChanges): Details {
   if (texts === null) return { entries: null };
   const entries = [...texts]
     .slice(0, ENTRY_ITEMS_MAX)
+    .map(([name, text]) => [name, text && withShortStacks(text)] as const)
     .map(([name, text]) =>
       text !== null && text.length > ENTRY_TEXT_MAX
         ? { name, value: text.slice(0, ENTRY_TEXT_MAX), isCut: true as const }
         : { name, value: JSON.parse(text ?? 'null') },
     );
   return texts.size > entries.length ? { entries, moreEntries: texts.size - entries.length } : { entries };
+}
+
+/** Its stack would otherwise cut off the rest of a stored error. */
+function withShortStacks(json: string): string {
+  if (json.length <= ENTRY_TEXT_MAX || json.length > ENTRY_RECORD_MAX) return json;
+  return JSON.stringify(JSON.parse(json), (name, value) =>
+    name === 'stack' && typeof value === 'string' ? '…' : value,
+  );
 }
 
 function shortened(text: string): string {

@@ -68,12 +68,13 @@ export const orders = defineTopic('orders', fields({ cents: number() }));
 
 export default defineWorkflow({
   name: 'order',
+  version: 1,
   topic: orders,
   startOn: 'placed',
-  async run({ data }, { step, sleep }) {
+  async run({ data }, { step, sleep, waitFor, race }) {
     // Effects belong in steps. A failed step is retried, and a finished one keeps its result.
     const receipt = await step('charge', () => \`charged \${data.cents} cents\`);
-    await sleep('pack', 500);
+    await race({ packed: () => waitFor('packed'), late: () => sleep('pack', 500) });
     return await step('ship', () => \`\${receipt}, and shipped\`);
   },
 });

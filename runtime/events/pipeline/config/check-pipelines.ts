@@ -28,6 +28,7 @@ import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
 import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
+import { scheduleWarnings } from './schedule-warnings.ts';
 
 /** A step that can be created: its plugin, its recipe, its validated options. */
 export interface CheckedStep<Step> {
@@ -69,7 +70,7 @@ interface HandlerFactory {
   readonly plugin: string;
   /** With the defaults of its definition. */
   readonly config: HandlerConfig;
-  /** The defaults that cannot apply. */
+  /** The defaults that cannot apply, and the schedules that cannot start its runs. */
   readonly warnings: readonly string[];
   /** From the configuration, or else from the plugin. */
   readonly concurrency: number;
@@ -220,19 +221,21 @@ async function checkStep<Step>(
 async function checkHandler(
   assemble: AssembleOptions,
   given: HandlerConfig,
-  { key, pipeline: { name: pipelineName, operators } }: { readonly key: string; readonly pipeline: PipelineConfig },
+  { key, pipeline: whole }: { readonly key: string; readonly pipeline: PipelineConfig },
   problems: ConfigProblem[],
 ): Promise<HandlerFactory | null> {
   const { loader, origin, directory, seams, wrapHandler = (_, handler) => handler } = assemble;
+  const { name: pipelineName, operators } = whole;
   const step = await checkStep(assemble, loader.hooks.handler, given, key, problems);
   const source = step === null ? undefined : loader.plugins.get(step.plugin)?.source;
   if (step === null || source === undefined) return null;
   const { name, plugin, recipe } = step;
   const limiters = Object.keys(assemble.config.limiters ?? {});
-  const { config, warnings } = withDefaults(given, recipe.defaults, {
+  const { config, warnings: ignored } = withDefaults(given, recipe.defaults, {
     limiters,
     isAfterOperators: operators.length > 0,
   });
+  const warnings = [...ignored, ...scheduleWarnings(assemble.config, whole, loader.plugins.get(plugin)?.startOn)];
   const { threads, timeoutMs, memoryMiB } = config;
   const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
   const state = recipe.state ?? null;

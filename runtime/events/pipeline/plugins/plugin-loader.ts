@@ -39,6 +39,7 @@ export interface PluginSource {
 
 /** A loaded plugin. */
 export interface LoadedPlugin {
+  readonly startOn?: string | undefined;
   /** Its name in the configuration. */
   readonly specifier: string;
   readonly source: PluginSource;
@@ -168,7 +169,7 @@ export class PluginLoader {
     } catch (cause) {
       throw new PluginError(name, 'load', cause);
     }
-    this.#plugins.set(name, { specifier, source, version });
+    this.#plugins.set(name, { specifier, source, version, startOn: plugin.startOn });
     const { thread, log } = this.#options;
     try {
       plugin.apply({ hooks: this.hooks.tapsFor(plugin.name), thread, log });

@@ -6,8 +6,8 @@
  * callback is called, nothing listens to the other members any more.
  */
 
-import { StepError } from './context.ts';
-import { reportRejection } from './scope.ts';
+import { StepError } from '../context.ts';
+import { reportRejection } from '../scope.ts';
 
 type Callback<Value, Next> = ((value: Value) => Next | PromiseLike<Next>) | null | undefined;
 
@@ -24,6 +24,8 @@ export class PromiseUse {
   awaits = 0;
   joins = 0;
   losses = 0;
+  /** Its callbacks whose results nothing awaits. One may resolve another promise. */
+  looseEnds = 0;
 
   /** False again while it is awaited anew. */
   get hasLost(): boolean {
@@ -43,7 +45,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
         if (#use in this && this.#use !== undefined) {
           this.#use.isAwaited = true;
           this.#use.awaits += 1;
-          this.#endsChain = false;
+          this.#extend();
         }
         return Promise;
       },
@@ -57,6 +59,12 @@ export class AwaitedPromise<Value> extends Promise<Value> {
     this.#plain = plain;
     this.#use = use;
     this.#endsChain = endsChain;
+    if (endsChain) use.looseEnds += 1;
+  }
+
+  #extend(): void {
+    if (this.#endsChain) this.#use.looseEnds -= 1;
+    this.#endsChain = false;
   }
 
   // biome-ignore lint/suspicious/noThenProperty: it is a promise
@@ -66,7 +74,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
   ): Promise<Next | Caught> {
     const use = this.#use;
     use.isAwaited = true;
-    this.#endsChain = false;
+    this.#extend();
     if (!isBuiltIn(onValue) || !isBuiltIn(onError))
       return new AwaitedPromise(this.#plain.then(onValue, onError), use, true);
     const [fulfilled, rejected] = [join(onValue, use), join(onError, use)];
@@ -81,7 +89,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
 
   override finally(onEnd?: (() => void) | null): Promise<Value> {
     this.#use.isAwaited = true;
-    this.#endsChain = false;
+    this.#extend();
     return new AwaitedPromise(this.#plain.finally(onEnd), this.#use, true);
   }
 }

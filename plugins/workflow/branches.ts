@@ -1,0 +1,114 @@
+/**
+ * `map` and `race`. Neither needs a record: outcomes reach `run` in one order, so each replay has the same winner.
+ *
+ * Both settle only after the steps that are running. A bug is the exception: it reaches `run` at once, so that the run is held before
+ * anything else moves, and its fix finds the other branches as they were.
+ */
+
+import { isDeclared, UsageError } from './errors.ts';
+import { noteItemError } from './old-rules/error-classes.ts';
+import { faultInOptions } from './options.ts';
+import { NEVER, type Replay } from './replay.ts';
+import { type Branch, scopes } from './scope.ts';
+import type { Outcome } from './values.ts';
+
+const MAP_CONCURRENCY = 10;
+
+export async function map<Item, Result>(
+  replay: Replay,
+  items: Iterable<Item>,
+  each: (item: Item, index: number) => Result | PromiseLike<Result>,
+  options: { readonly concurrency?: number | undefined } = {},
+): Promise<Result[]> {
+  const isValid = typeof items?.[Symbol.iterator] === 'function' && typeof each === 'function';
+  const fault = isValid ? faultInOptions(options, ['concurrency']) : 'needs a list and a function';
+  if (fault !== null) throw new UsageError(`map ${fault}`);
+  const { concurrency = MAP_CONCURRENCY } = options;
+  if (!(concurrency >= 1)) throw new UsageError(`map needs at least 1 for concurrency, found ${concurrency}`);
+  const all = [...items];
+  const rest = all.entries();
+  const results: Result[] = [];
+  const errors: unknown[] = [];
+  const isInRun = scopes.getStore()?.inside === undefined;
+  const work = async (): Promise<void> => {
+    for (const [index, item] of rest) {
+      if (errors.length > 0) return;
+      const branch: Branch = { group: all, open: 0, taken: [] };
+      try {
+        results[index] = await enter(replay, branch, () => each(item, index));
+      } catch (error) {
+        if (errors.push(error) === 1 && isInRun && isBug(replay, error)) throw error;
+      } finally {
+        leave(replay, branch);
+        if (isInRun && replay.run.isVersioned) replay.isOnTime();
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(concurrency, all.length) }, work));
+  if (errors.length > 0) throw errors[0];
+  return results;
+}
+
+export async function race(replay: Replay, given: Readonly<Record<string, () => unknown>>): Promise<never> {
+  if (!replay.accepts('race')) return await NEVER();
+  const named = Array.isArray(given) ? [] : Object.entries(given ?? {});
+  if (named.length === 0 || named.some(([, act]) => typeof act !== 'function'))
+    return await replay.refuse(
+      new UsageError("race needs a function for each name: write race({ paid: () => waitFor('paid') })"),
+    );
+  const all = named.map(([name, act]) => ({ name, act, group: named, open: 0, taken: [] }));
+  const { winner, outcome, closing } = await new Promise<{
+    winner: string;
+    outcome: Outcome;
+    closing: Promise<unknown>;
+  }>((resolve) => {
+    for (const branch of all) {
+      const settle = (outcome: Outcome): void => {
+        if ('hasLost' in branch || !replay.isOnTime()) return;
+        for (const one of all) leave(replay, one);
+        const closing = Promise.all(all.flatMap((one) => (one === branch ? [] : lose(replay, one))));
+        resolve({ winner: branch.name, outcome, closing });
+      };
+      enter(replay, branch, async () => await branch.act()).then(
+        (value) => settle({ value }),
+        (error: unknown) => settle({ error }),
+      );
+    }
+  });
+  if (!('error' in outcome && isBug(replay, outcome.error))) await closing;
+  if ('error' in outcome) throw outcome.error;
+  // The signature in `FullContext` says what it is.
+  return { winner, value: outcome.value } as never;
+}
+
+function lose(replay: Replay, branch: Branch & { readonly name: string }): Promise<void>[] {
+  const [taken, ...more] = branch.taken;
+  branch.hasLost = true;
+  if (taken !== undefined && !replay.isRepeating) {
+    const which = taken + (more.length > 0 ? ` and ${more.length} more` : '');
+    replay.services.warn(
+      'lost event',
+      `branch ${JSON.stringify(branch.name)} has lost its race, after it had taken ${which}`,
+    );
+  }
+  const open = [...replay.open].filter(({ branches }) => branches.includes(branch));
+  for (const { branches } of open) for (const inner of branches.slice(branches.indexOf(branch))) leave(replay, inner);
+  return open.map((request) => replay.lose(request));
+}
+
+function enter<Result>(replay: Replay, branch: Branch, act: () => Result): Result {
+  const scope = scopes.getStore();
+  if (scope?.inside === undefined) replay.idle.add(branch);
+  return scopes.run({ warn: replay.services.warn, ...scope, branches: [...(scope?.branches ?? []), branch] }, act);
+}
+
+function leave(replay: Replay, branch: Branch): void {
+  branch.isOver = true;
+  replay.idle.delete(branch);
+}
+
+function isBug(replay: Replay, error: unknown): boolean {
+  if (replay.run.isVersioned) return !isDeclared(error);
+  noteItemError(replay, error);
+  return false;
+}

@@ -1,0 +1,70 @@
+/** Cancels and retries. Each comes as an event, or as a timer from `setState`, and is checked in the key's turn. */
+
+import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
+import type { RunHead } from './run.ts';
+import { hasEnded, type WorkflowRun } from './run-state.ts';
+import type { Turn } from './turn.ts';
+
+/** The types of the events that `runsOf` sends. */
+export const COMMANDS = {
+  cancel: 'threadkeeper.run.cancel',
+  retry: 'threadkeeper.run.retry',
+  result: 'threadkeeper.run.result',
+} as const;
+
+/** The data of a cancel or a retry. */
+export interface Conditions {
+  readonly status?: WorkflowRun['status'] | undefined;
+  readonly keepRunning?: boolean | undefined;
+}
+
+export function cancelText(type: string | undefined): string {
+  return `the run was cancelled${type === undefined ? '' : ` by event ${JSON.stringify(type)}`}`;
+}
+
+/** Whether a retry would continue it once it has failed. Until then, it has to keep what it is sent. */
+export function isFailedForNow({ status, undoing, version, isJob }: RunHead | WorkflowRun): boolean {
+  return (undoing ?? status) === 'failed' && (version === undefined || isJob === true);
+}
+
+/** A job has no `cancelOn`, so it takes any `cancelWith` of the call that has started it. */
+export function withdrawsJob({ run }: Turn, { withdraws }: CloudEvent): boolean {
+  const start = run.extras.next?.start ?? run.start;
+  return run.head.isJob === true && withdraws !== undefined && withdraws === start?.event.withdrawid;
+}
+
+/** @returns whether it has cancelled anything */
+export function cancelRun(turn: Turn, why: string, { status, keepRunning }: Conditions = {}): boolean {
+  const { run } = turn;
+  const { head } = run;
+  if (head.status === 'not-started' || !hasStatus(head, status)) return false;
+  const { next } = run.extras;
+  for (const to of next?.callers ?? []) turn.replies.push({ to, error: new RequestError('cancelled', why) });
+  run.setExtra('next', undefined);
+  if (keepRunning && turn.isInStep) return next !== undefined;
+  turn.abortOnCancel();
+  if (head.retry === 'requested') delete head.retry;
+  if (isFailedForNow(head)) {
+    head[hasEnded(head) ? 'status' : 'undoing'] = 'cancelled';
+    head.error = `${head.error}; then ${why}`;
+    if (hasEnded(head)) turn.answer();
+  } else if (hasEnded(head) || head.undoing || head.hasReturned) return next !== undefined;
+  else turn.cancel(why);
+  return true;
+}
+
+/** @returns whether it had anything to retry */
+export function retryIfDue(turn: Turn, { status }: Conditions = {}): boolean {
+  const { head } = turn.run;
+  if (!hasStatus(head, status)) return false;
+  if (isFailedForNow(head) || head.held) turn.retry();
+  else if (head.stuck) {
+    delete head.stuck;
+    turn.cached.replay = null;
+  } else return false;
+  return true;
+}
+
+function hasStatus({ status, held }: RunHead, wanted: Conditions['status']): boolean {
+  return wanted === undefined || wanted === (held ? 'held' : status);
+}

@@ -1,0 +1,35 @@
+/**
+ * Whether today's code still fits a run with a `version` (E332).
+ *
+ * Each commit notes up to which outcome `run` has continued, and records all that it had asked for by then. So the same code, replayed
+ * up to there, asks for exactly those records. Beyond that point any code fits, which lets a deploy change a run's future.
+ */
+
+import type { Replay } from './replay.ts';
+import { labelOf } from './run-state.ts';
+
+/** Call it after recording requests. Those that a full commit has put off may lack their records in a replay. */
+export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: Replay): void {
+  if (run.isVersioned) run.head.consumed = { upTo, putOffAfter: putOff?.askedAfter };
+}
+
+/** Replays the consumed outcomes. @returns why the code does not fit, or null */
+export async function misfitOf(replay: Replay): Promise<string | null> {
+  const { version = 0, consumed, order } = replay.run.head;
+  const { version: deployed = 0 } = replay.services.workflow;
+  if (version > deployed)
+    return `the run has version ${version}, and the code has ${deployed || 'none'}: deploy version ${version} or later`;
+  if (consumed === undefined) return null;
+  const { upTo, putOffAfter = Infinity } = consumed;
+  while (await replay.settleNext({ upTo }));
+  const added = [...replay.unrecorded].find(({ askedAfter }) => askedAfter < putOffAfter);
+  // A task may read entries that are newer than its state.
+  const [, dropped] =
+    [...replay.run.steps].find(([id, { number }]) => number <= order && !replay.requests.has(id)) ?? [];
+  const found = [
+    added && `asks for ${labelOf(added)} at a point that the run has passed`,
+    dropped && `does not ask for ${labelOf(dropped)}`,
+  ].filter(Boolean);
+  if (found.length === 0) return null;
+  return `the code ${found.join(', and ')}: raise its version, and keep the old path for version ${version}`;
+}

@@ -1,0 +1,67 @@
+/** Where a job differs from a workflow with one step: its failure can be retried, and its key's latest start always runs (E335). */
+
+import { randomUUID } from 'node:crypto';
+import type { TaskOutcome } from '../../core/hooks/index.ts';
+import { propertiesOf } from './errors.ts';
+import type { Run, RunHead, StoredStep } from './run.ts';
+import { idOf } from './run-state.ts';
+import { skipped } from './step.ts';
+
+export const JOB_STEP = 'run';
+
+export function stepOfJob({ head, steps }: Run): StoredStep | undefined {
+  return head.isJob && steps.get(idOf({ name: JOB_STEP }));
+}
+
+export function isExhaustedJob(run: Run): boolean {
+  return run.head.status === 'failed' && stepOfJob(run)?.isExhausted === true;
+}
+
+/** Its error is that of your code, without the step around it. */
+export function failureOfJob(run: Run): Partial<RunHead> | undefined {
+  const { error, stack, code, cause } = stepOfJob(run) ?? {};
+  return error === undefined ? undefined : { error, stack, failure: { name: 'Error', message: error, code, cause } };
+}
+
+/** Its step keeps its id and its checkpoint. */
+export function resetJob(run: Run): void {
+  const step = stepOfJob(run);
+  if (step !== undefined) run.begin(step);
+  delete run.head.consumed;
+}
+
+/** A task's start is not stored, so only the handler that has queued a job knows that it has not begun. */
+export class BegunJobs {
+  readonly #id = randomUUID().slice(-12);
+  readonly #keys = new Set<string>();
+
+  mayHaveBegun(key: string, run: Run): boolean {
+    const { queuedBy, retries, undoing } = run.head;
+    const step = stepOfJob(run);
+    if (undoing !== undefined || retries !== undefined) return true;
+    return step !== undefined && (step.status !== 'pending' || queuedBy !== this.#id || this.#keys.has(key));
+  }
+
+  /** Call it at the end of each turn. */
+  noteQueued(run: Run): void {
+    const step = stepOfJob(run);
+    if (step !== undefined && run.isUncommitted(step)) run.head.queuedBy = this.#id;
+  }
+
+  onBegin(key: string): void {
+    this.#keys.add(key);
+  }
+
+  /** A result names the start that it is for. If that was replaced while the job ran in another process, the job runs again. */
+  onOutcome({ head }: Run, outcome: TaskOutcome): TaskOutcome {
+    this.#keys.delete(outcome.key);
+    if (outcome.error !== undefined) return outcome;
+    const { runId, value } = propertiesOf(outcome.result);
+    if (runId === head.id) return { ...outcome, result: value };
+    return {
+      ...outcome,
+      result: undefined,
+      error: Object.assign(skipped('its data was replaced'), { isUncertain: false }),
+    };
+  }
+}

@@ -1,0 +1,42 @@
+/** Without a `version`, a run that cannot continue is not held. Its next timer becomes a dead letter, whose redrive continues it. */
+
+import { NonRetryableError } from '../../../core/hooks/index.ts';
+import type { CachedRun } from '../cache.ts';
+import { labelOf } from '../run-state.ts';
+import { Send } from '../send.ts';
+
+export function stuckText({ error }: { readonly error: string }): string {
+  return `${error}. Redrive its dead letter to continue`;
+}
+
+/** @throws NonRetryableError if the timer is to become the dead letter. Otherwise it is its redrive */
+export function passTimer(cached: CachedRun): void {
+  const { head } = cached.run;
+  if (head.stuck === undefined) return;
+  if (!head.stuck.hasLetter) throw new NonRetryableError(stuckText(head.stuck));
+  delete head.stuck;
+  cached.replay = null;
+}
+
+export async function noteDeadTimer(cached: CachedRun, error: string): Promise<void> {
+  const { run } = cached;
+  if (!run.head.stuck && !run.head.undoing) await noteRefusal(cached, error).catch(() => {});
+  run.head.stuck = { error, ...run.head.stuck, hasLetter: true };
+  for (const record of run.steps.values())
+    if (record.undo?.status === 'failed') Object.assign(run.save(record).undo ?? {}, { status: 'stuck' });
+}
+
+/** Names the first event that the refused turn would have sent. */
+async function noteRefusal(cached: CachedRun, error: string): Promise<void> {
+  const replay = await cached.replayed();
+  while (replay.outcome === null && (await replay.settleNext()));
+  const sent = [...replay.unrecorded].filter((request) => request instanceof Send);
+  const [first] = sent;
+  if (first === undefined) return;
+  if (first.kind === 'emit') cached.run.begin(first, { error });
+  const what = `${labelOf(first)} to topic ${first.topicName}${sent.length > 1 ? ', or one after it,' : ''}`;
+  cached.services.warn(
+    'refused',
+    `${what} is not committed: ${error}. The run continues when you redrive its dead letter`,
+  );
+}

@@ -1,0 +1,133 @@
+/**
+ * Waits that lose a `Promise.race`, which cannot close them as `race` does. Such a wait stays open, and passes its event on to the wait
+ * that repeats it. awaited.ts notices the loss.
+ */
+
+import { UnsupportedError } from '../errors.ts';
+import { Mailbox, type Match } from '../open-waits.ts';
+import type { Replay, Request } from '../replay.ts';
+import type { StoredEvent } from '../run.ts';
+import { labelOf } from '../run-state.ts';
+
+type Wait = Request & { readonly timeoutMs: number | undefined; readonly match: Match };
+
+/** By type and `match`: the waits that a new one may repeat, the oldest first. */
+export type SimilarWaits = Map<string, Set<RacedWait>>;
+
+export class RacedWait {
+  readonly #wait: Wait;
+  /** The same for a wait that has lost a race, and those that repeat it. It holds the event that one of them has taken. */
+  #shared = new Mailbox<Request>();
+  /** The wait that has lost a race, and whose event this one gets. */
+  #repeats: Wait | undefined;
+  /** The replay's `last` when a wait has last repeated this one. */
+  #repeatedAfter: Request | undefined | null = null;
+  readonly #calledAfter: Request | undefined;
+
+  constructor(wait: Wait) {
+    this.#wait = wait;
+    this.#calledAfter = wait.replay.last;
+  }
+
+  /** Links it to the wait that it repeats. @returns what `run` gets instead of a new wait, if anything */
+  join(all: SimilarWaits): Promise<never> | undefined {
+    const wait = this.#wait;
+    const { replay } = wait;
+    const signature = JSON.stringify([wait.name, wait.match]);
+    const similar = all.get(signature) ?? new Set();
+    let isUnclear = false;
+    for (const earlier of similar) {
+      const [other, lost] = [earlier.#wait, earlier.#lost];
+      const isOpen = replay.open.has(other);
+      if (other.hasLost) similar.delete(earlier);
+      else if (lost !== undefined && earlier.#repeatedAfter !== replay.last && !this.#isInOtherItem(other)) {
+        earlier.#repeatedAfter = replay.last;
+        // Without deadlines the two are one, so a long loop leaves no waits behind.
+        if (isOpen && (other.timeoutMs ?? wait.timeoutMs) === undefined) return other.promise;
+        this.#shared = earlier.#shared;
+        this.#repeats = lost;
+        similar.delete(earlier);
+        isUnclear = false;
+        break;
+      } else if (isOpen) isUnclear ||= !this.#isBeside(earlier);
+      else if (other.use.isAwaited && lost === undefined) similar.delete(earlier);
+    }
+    if (!isUnclear) return void all.set(signature, similar.add(this));
+    const fix = 'tell them apart with match, or use race from the context instead of Promise.race';
+    return replay.refuse(
+      new UnsupportedError(`${labelOf(wait)} may repeat an open wait, or need its own event: ${fix}`),
+    );
+  }
+
+  listen(): void {
+    this.#wait.replay.waiting.listen(this.#shared, this.#wait);
+  }
+
+  onTaken(taken: StoredEvent): void {
+    if (this.#wait.use.hasLost && this.#shared.events.size === 0) this.#report(taken);
+    this.share(taken);
+  }
+
+  /** Its schema has rejected the event. */
+  onRejected(event: StoredEvent): void {
+    if (!this.#shared.events.has(event)) return;
+    this.#shared.waits.delete(this.#wait);
+    this.#shared = new Mailbox();
+    this.#wait.listen?.();
+  }
+
+  share(taken: StoredEvent): void {
+    this.#shared.events.clear();
+    this.#wait.replay.waiting.deliver(this.#shared, taken);
+  }
+
+  /** The lost wait that a repeat of this one stands for. It may still take an event after this one has timed out. */
+  get #lost(): Wait | undefined {
+    const wait = this.#wait;
+    if (wait.use.hasLost) return wait;
+    const passesOn = this.#repeats?.use.hasLost && !wait.replay.open.has(wait) && wait.record?.result === undefined;
+    return passesOn ? this.#repeats : undefined;
+  }
+
+  /** Whether the earlier wait is surely still wanted. One inside an async function may have lost a race unnoticed. */
+  #isBeside(earlier: RacedWait): boolean {
+    const [cause, { use }] = [this.#calledAfter, earlier.#wait];
+    if (earlier.#calledAfter === cause || earlier.#repeatedAfter === cause || !use.isAwaited) return true;
+    return this.#isInOtherItem(earlier.#wait) || (cause !== undefined && use.siblings.includes(cause.use));
+  }
+
+  #isInOtherItem({ branches }: Wait): boolean {
+    return this.#wait.branches.some((own) => branches.some((other) => other.group === own.group && other !== own));
+  }
+
+  /** A lost wait keeps its event for a repeat, so a later wait with another `match` misses it. */
+  #report(taken: StoredEvent): void {
+    const { waiting, services, run } = this.#wait.replay;
+    const wanted = waiting.waitsFor(taken).filter(({ use }) => !use.hasLost);
+    const [rival] = wanted;
+    if ((rival === undefined && !run.isVersioned) || wanted.some((wait) => this.#shared.waits.has(wait))) return;
+    const found = `${labelOf(this.#wait)} has lost a race, and still takes an event${rival ? ` that ${labelOf(rival)} waits for` : ''}`;
+    services.warn('lost wait', `${found}: use race from the context instead of Promise.race`);
+  }
+}
+
+/** Whether its outcome cannot continue `run`. */
+export function isUnheard({ use }: Request): boolean {
+  return use.hasLost && use.looseEnds === 0;
+}
+
+/** Of the requests that `run` has left behind, those that may have lost a race are no mistake. */
+export function withoutLosers(replay: Replay, requests: readonly Request[]): Request[] {
+  const wonAt = requests.length === 0 ? 0 : orderOfLastWinner(replay);
+  // `waitFor(type).then(…)` listens for an event that need not come. A wait in `Promise.all` or a helper loses a race unnoticed.
+  const mayStayOpen = ({ kind, use, record }: Request) =>
+    kind === 'waitFor' && use.isAwaited && (use.awaits === 0 || (record !== undefined && record.order < wonAt));
+  return requests.filter((request) => !mayStayOpen(request) && !request.use.hasLost);
+}
+
+/** Of the requests that may have won a race. */
+function orderOfLastWinner({ requests }: Replay): number {
+  let last = 0;
+  for (const { use, record } of requests.values()) if (use.isReceived) last = Math.max(last, record?.order ?? 0);
+  return last;
+}

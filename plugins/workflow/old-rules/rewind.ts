@@ -1,0 +1,105 @@
+/** Without a `version`, a failed run is undone, so a retry has to rewind it: failed and undone steps run again. */
+
+import { byOrder, type Run, type StoredStep } from '../run.ts';
+import { idOf, labelOf } from '../run-state.ts';
+import type { Warn } from '../scope.ts';
+import { sizeOf } from '../values.ts';
+
+export function beginRewind(run: Run, warn: Warn): void {
+  run.head.retry = 'resetting';
+  // If `run` throws after its last result again, the run fails again: no deploy is at fault.
+  const ended = [...run.steps.values()].filter(({ kind, status }) => kind !== 'emit' && status !== 'abandoned');
+  const last = ended.sort(byOrder).at(-1);
+  if (last !== undefined) run.save(Object.assign(last, { isNew: true }));
+  const kept = keptFailures(run);
+  warnOfRepeats(
+    run,
+    ended.filter((record) => !kept.has(record)),
+    warn,
+  );
+  const [first] = kept;
+  if (first !== undefined) {
+    const which = `${labelOf(first)} is not retried${kept.size > 1 ? `, nor are ${kept.size - 1} more` : ''}`;
+    warn('kept failure', `${which}: its loop has continued, and reuses names. Put the item in each name`);
+  }
+  const failed = ended.find((record) => record.status === 'failed' && !kept.has(record));
+  const reused = failed && [...run.steps.values()].find(({ nth, number }) => nth && number > failed.order);
+  if (failed === undefined || reused === undefined) return;
+  const risk = 'If run now takes another path, a round of its loop can get the results of another';
+  const found = `${labelOf(failed)} is retried, and ${labelOf(reused)} after it reuses a name`;
+  warn('reused name', `${found}. ${risk}: check its steps, and put the item in each name`);
+}
+
+function warnOfRepeats(run: Run, records: readonly StoredStep[], warn: Warn): void {
+  const lastBegun = [...run.steps.values()].reduce((last, { number }) => Math.max(last, number), 0);
+  const undone = records.find(({ undo }) => undo !== undefined);
+  const caught = records.find(({ status, order }) => status === 'failed' && order < lastBegun);
+  const repeated = [
+    undone && `${labelOf(undone)}, which was undone`,
+    caught && `${labelOf(caught)}, whose failure was caught`,
+  ];
+  if ((undone ?? caught) === undefined) return;
+  const risk = 'Later steps without an undo keep their results: check them, and give the workflow a version';
+  warn('repeats', `the retry repeats ${repeated.filter(Boolean).join(', and ')}. ${risk}`);
+}
+
+/**
+ * The caught failures that may have made a round of a loop skip a step. Reused names are matched by their count, so that step would
+ * now get the result of a later round, which would then run twice.
+ */
+function keptFailures(run: Run): ReadonlySet<StoredStep> {
+  const kept = new Set<StoredStep>();
+  let lowestNth = Infinity;
+  for (const record of [...run.steps.values()].sort((a, b) => b.number - a.number)) {
+    const { nth = 1 } = record;
+    const before = lowestNth < nth ? run.steps.get(idOf({ ...record, nth: nth - 1 })) : undefined;
+    if (before?.status === 'failed') kept.add(before);
+    lowestNth = Math.min(lowestNth, nth);
+  }
+  return kept;
+}
+
+/** @returns false if the commit is full before all are reset */
+export function resetSteps(run: Run): boolean {
+  const kept = keptFailures(run);
+  for (const record of run.steps.values()) {
+    if (record.isReset || kept.has(record) || (record.status === 'done' && record.undo === undefined)) continue;
+    if (run.isFull) return false;
+    run.head.bytes = Math.max(0, run.head.bytes - sizeOf(record.result));
+    run.save(reset(record));
+  }
+  delete run.head.retry;
+  return true;
+}
+
+function reset(record: StoredStep): StoredStep {
+  const { kind, name, nth, number, order, startedAtMs, status, hasLost } = record;
+  const keepsOrder = (status === 'done' && !hasLost) || undefined;
+  return {
+    kind,
+    name,
+    nth,
+    number,
+    order,
+    startedAtMs,
+    status: 'abandoned',
+    isReset: true,
+    keepsOrder,
+    hasLost,
+    ...identityAfter(record),
+  };
+}
+
+/** What was undone or cancelled needs a new idempotency key. */
+function identityAfter({
+  kind,
+  undo,
+  isCancelled,
+  round,
+  repeat = 0,
+  hasRawId,
+  checkpoint,
+}: StoredStep): Partial<StoredStep> {
+  if (undo !== undefined || isCancelled) return { round: (round ?? 0) + 1 };
+  return kind === 'call' ? { round, repeat: repeat + 1 } : { round, hasRawId, checkpoint };
+}

@@ -1,0 +1,165 @@
+/**
+ * What a starting event does (E334):
+ *
+ *     the key has            the start
+ *     no run                 begins one
+ *     this start already     waits for the same run
+ *     an ended run           replaces it, with `restart`
+ *     an unfinished job      replaces its data, or runs next
+ *     any other run          waits for it, unless its data differs
+ */
+
+import { isDeepStrictEqual } from 'node:util';
+import { type CloudEvent, type Handling, RequestError } from '../../core/hooks/index.ts';
+import { cancelText } from './commands.ts';
+import { storedAtMsOf, takeEarlyCancel } from './early-events.ts';
+import { digestOf, idsOfRun } from './ids.ts';
+import type { BegunJobs } from './job-rules.ts';
+import { keepOutcome } from './results.ts';
+import type { NewStart, Run } from './run.ts';
+import { hasEnded } from './run-state.ts';
+import type { Turn } from './turn.ts';
+import { check, copyOf, sizeOf, writeOutput } from './values.ts';
+
+const CALLERS_MAX = 100;
+const STARTS_MAX = 100;
+
+/** @throws UsageError if the event does not match `input` */
+export async function recordStart(turn: Turn, event: CloudEvent, call: Handling, jobs: BegunJobs): Promise<void> {
+  const { run } = turn;
+  const { head } = run;
+  const { workflow, key } = turn.cached.services;
+  const caller = call.replyLater();
+  if (head.status === 'not-started') {
+    begin(turn, await checked(turn, event, call));
+    if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel(cancelText(workflow.cancelOn));
+    return addCaller(turn, head.callers, caller);
+  }
+  if (!workflow.restart) return join(turn, event, caller);
+  const known = runOfStart(turn, event);
+  if (known === (head.number ?? 0)) return join(turn, event, caller, head.isJob);
+  const { next } = run.extras;
+  if (next !== undefined && known === next.number) return setNext(turn, next, caller);
+  if (known !== undefined && event.workflowcall !== 'retry')
+    return refuse(turn, event, caller, 'it was sent before, and its run has been replaced');
+  if (!hasEnded(head) && !head.isJob) {
+    // A caller that is refused may try again later.
+    if (caller === null || hasSameData(run, event)) remember(run, event, head.number);
+    return join(turn, event, caller);
+  }
+  const start = { ...(await checked(turn, event, call)), number: ++head.order };
+  if (!hasEnded(head) && (next !== undefined || jobs.mayHaveBegun(key, run))) {
+    const { number, dueAtMs, callers } = next ?? start;
+    remember(run, event, number);
+    return setNext(turn, { ...start, number, dueAtMs, callers }, caller);
+  }
+  remember(run, event, hasEnded(head) ? start.number : head.number);
+  if (hasEnded(head)) replace(turn, start);
+  else setStart(turn, start);
+  addCaller(turn, head.callers, caller);
+}
+
+/** @returns whether an ended job has made way for its key's next start */
+export function beginNext(turn: Turn): boolean {
+  const { next } = turn.run.extras;
+  if (next === undefined || !hasEnded(turn.run.head)) return false;
+  turn.run.setExtra('next', undefined);
+  replace(turn, next);
+  return true;
+}
+
+async function checked({ run, cached: { services } }: Turn, event: CloudEvent, call: Handling): Promise<NewStart> {
+  const stored = copyOf(event);
+  const outcome = await check(services.workflow.input, stored.data, 'the event that starts the run');
+  if ('error' in outcome) throw outcome.error;
+  const delayMs = Number(event.workflowdelayms);
+  const dueAtMs = delayMs > 0 ? Math.ceil(storedAtMsOf(call, run.nowMs) + delayMs) : undefined;
+  const start = { event: stored, output: writeOutput(stored.data, outcome.value) };
+  return { start, ...idsOfRun(services.pipeline, call), dueAtMs, callers: [] };
+}
+
+function replace(turn: Turn, start: NewStart): void {
+  keepOutcome(turn);
+  turn.run.clear();
+  turn.hasReplaced = true;
+  turn.timers.retry = null;
+  begin(turn, start);
+}
+
+function begin(turn: Turn, start: NewStart): void {
+  const { head, nowMs: startedAtMs } = turn.run;
+  const { version, isJob } = turn.cached.services.workflow;
+  const { number, dueAtMs, callers } = start;
+  Object.assign(head, { status: 'running', startedAtMs, version, isJob, number, dueAtMs, callers });
+  head.bytes += sizeOf(start.start.event.data);
+  setStart(turn, start);
+}
+
+function setStart({ run, cached }: Turn, { start, id, cause }: NewStart): void {
+  run.setStart(start);
+  Object.assign(run.head, { id, cause });
+  Object.assign(cached, { replay: null, toUndo: null });
+}
+
+function setNext(turn: Turn, next: NewStart, caller: string | null): void {
+  addCaller(turn, next.callers, caller);
+  turn.run.setExtra('next', { ...next });
+}
+
+function join(
+  turn: Turn,
+  event: CloudEvent,
+  caller: string | null,
+  isSame: boolean = hasSameData(turn.run, event),
+): void {
+  const { run } = turn;
+  const isRetry = event.workflowcall === 'retry';
+  if (!isSame && (run.isVersioned || isRetry))
+    return refuse(turn, event, caller, 'the key already has a run with other data');
+  if (caller === null) {
+    const isResent = event.id === run.start?.event.id && event.source === run.start.event.source;
+    return isResent ? undefined : refuse(turn, event, null, 'the key already has a run');
+  }
+  if (!isSame && event.data !== undefined)
+    turn.cached.services.warn(
+      'other data',
+      `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`,
+    );
+  if (isRetry) turn.retry();
+  addCaller(turn, run.head.callers, caller);
+}
+
+function hasSameData({ start }: Run, { data }: CloudEvent): boolean {
+  return isDeepStrictEqual(copyOf(data), start?.event.data);
+}
+
+function refuse({ replies, cached }: Turn, { type }: CloudEvent, caller: string | null, why: string): void {
+  const text = `event ${JSON.stringify(type)} starts nothing: ${why}`;
+  if (caller === null) cached.services.warn('repeat', text);
+  else replies.push({ to: caller, error: new RequestError('failed', text) });
+}
+
+function addCaller({ run, replies }: Turn, callers: string[], caller: string | null): void {
+  if (caller === null || callers.push(caller) <= CALLERS_MAX) return;
+  // An error would undo the parent, which came first.
+  const [to] = callers.splice(run.start?.event.workflowcall === undefined ? 0 : 1, 1);
+  replies.push({ to, error: 'too many requests wait for this run: send yours again' });
+}
+
+/** The number of the run that this start has led to before. */
+function runOfStart({ run, cached }: Turn, event: CloudEvent): number | undefined {
+  const [id, sinceMs] = [identityOf(event), run.nowMs - cached.services.workflow.keepMs];
+  if (run.start !== undefined && id === identityOf(run.start.event)) return run.head.number ?? 0;
+  return run.extras.starts?.findLast(([known, atMs]) => known === id && atMs > sinceMs)?.[2];
+}
+
+/** Most keys get one start, so the list begins with their second. */
+function remember(run: Run, event: CloudEvent, number = 0): void {
+  const first = run.start === undefined ? [] : [[identityOf(run.start.event), run.nowMs, 0] as const];
+  const starts = [...(run.extras.starts ?? first), [identityOf(event), run.nowMs, number] as const];
+  run.setExtra('starts', starts.slice(-STARTS_MAX));
+}
+
+function identityOf({ source, id, redriveof }: CloudEvent): string {
+  return digestOf(source, redriveof ?? id);
+}

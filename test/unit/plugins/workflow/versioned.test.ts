@@ -1,0 +1,496 @@
+/** Runs with a `version`: what holds them, what undoes them, and the parts that all workflows have. */
+
+import { type CloudEvent, defineHandler, fields, NonRetryableError, number } from '../../../../core/hooks/index.ts';
+import {
+  defineWorkflow,
+  type FullContext,
+  type RunContext,
+  retryRun,
+  type StepContext,
+  type WorkflowContext,
+  type WorkflowDefinition,
+  type WorkflowRun,
+} from '../../../../plugins/workflow/index.ts';
+import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
+
+const t = suite('plugins/workflow, versioned');
+const HOUR = 3_600_000;
+const OLD = { version: undefined };
+type Run = (context: FullContext, data: unknown) => Promise<unknown>;
+
+let topology: TestTopology;
+let calls: unknown[];
+let starts = 1;
+let isDown: boolean;
+/** Assigning it is a deploy. */
+let code: Run;
+let bank: (event: CloudEvent) => unknown;
+t.after.each(() => topology.close());
+
+function configOf(settings: object, more: readonly object[] = []) {
+  const retry = { attempts: 1 };
+  const flow = defineWorkflow({
+    name: 'flow',
+    version: 1,
+    cancelOn: 'cancel',
+    retry,
+    run: ({ data }, context) => code(context, data),
+    ...settings,
+  });
+  const use = defineHandler({ name: 'bank', retry, create: () => ({ handle: (event) => ({ reply: bank(event) }) }) });
+  const pipelines = [
+    { name: 'flow', topic: 'in', handler: flow },
+    { name: 'bank', topic: 'bank', handler: use },
+    ...more,
+  ];
+  return { propagator: 'log', topics: { out: {} }, pipelines };
+}
+
+async function open(run: Run, settings: object = {}, more: readonly object[] = []): Promise<void> {
+  [calls, code, isDown] = [[], run, true];
+  bank = ({ id, redriveof, type }) => (type === 'due' ? flaky({ id: String(redriveof ?? id) }) : calls.push(type));
+  topology = await testTopology(configOf(settings, more));
+}
+
+async function restart(settings: object = {}): Promise<void> {
+  const { clock, znodes } = topology;
+  await topology.close();
+  topology = await testTopology({ ...configOf(settings), clock, znodes, seed: ++starts });
+}
+
+function flaky({ id }: { readonly id: string }): string {
+  calls.push(id);
+  if (isDown) throw Object.assign(new Error('down'), { code: 'EDOWN' });
+  return 'up';
+}
+
+const send = (type: string, data?: unknown, more = {}) =>
+  topology.publish('in', { type, partitionkey: 'k', data, ...more });
+const state = async (key = 'k'): Promise<WorkflowRun> => unchecked(await topology.stateOf('flow', key));
+const status = async () => (await state()).status;
+const retry = () => retryRun(topology, 'flow', 'k').then(() => topology.advance(1000));
+const ask = (data?: unknown, more = {}) =>
+  topology.request('in', { type: 'start', partitionkey: 'k', data, ...more }).catch(({ message }) => message);
+const wait = (ms: number) => topology.clock.wait(ms, new AbortController().signal);
+const log = () => topology.lines.join('\n');
+const undoable = ({ step }: RunContext, name: string) =>
+  step(name, () => calls.push(name), { undo: () => calls.push(`undo ${name}`) });
+const due = { type: 'due', partitionkey: 'b' };
+const fail = (error: unknown): never => {
+  throw error;
+};
+
+t('an exhausted step holds its run for good, and a retry keeps its id, its checkpoint and its events', async () => {
+  await open(async ({ step, waitFor }) => {
+    const action = async (call: StepContext) => [call.resumed ?? (await call.checkpoint(7)), flaky(call)];
+    return [await step('a', action).catch(() => 'caught'), (await waitFor('go')).data];
+  });
+  await send('start');
+  await send('go', 1);
+  await topology.advance(200 * HOUR);
+  const { error, stack, steps } = await state();
+  assert.equal([await status(), error, steps[0]?.isHeld], ['held', 'step "a" failed: down', true]);
+  assert.match(stack ?? '', /at flaky/);
+  assert.match(log(), /it is held until you retry or cancel it/);
+  assert.equal(await topology.countStates('flow', { by: 'version' }), { 1: 1 });
+  await retry();
+  assert.is(await status(), 'held');
+  isDown = false;
+  await retry();
+  assert.equal([(await state()).result, new Set(calls).size, topology.deadLetters()], [[[7, 'up'], 1], 1, []]);
+  assert.match((await retry().catch(String)) ?? '', /an ended one is final/);
+});
+
+const BUGS: Record<string, Run> = {
+  'a plain error': async () => fail(new Error('bug')),
+  'an error in an item': ({ map, waitFor }) =>
+    map([0, 1], async (n) => (n ? fail(new Error('bug')) : await waitFor('never'))),
+  'an error in a branch': ({ race, waitFor }) => race({ a: () => waitFor('never'), b: () => fail(new Error('bug')) }),
+  'a plain await': () => new Promise(() => {}),
+  'a wrong option': ({ step }) => step('x', () => {}, unchecked({ retries: 1 })),
+  'a result that is no JSON': async () => new Map(),
+  'an emit to an unknown topic': async ({ emit }) => emit('x', 'nowhere', { type: 'x' }),
+  'a plain await in a branch': ({ race, sleep }) => race({ a: () => wait(50), late: () => sleep('late', 9 * HOUR) }),
+};
+for (const [name, bug] of Object.entries(BUGS))
+  t(`${name} holds a run, and only a cancel undoes it`, async () => {
+    await open((context) => undoable(context, 'a').then(() => bug(context, null)));
+    await send('start');
+    await topology.advance(HOUR);
+    assert.equal([await status(), calls, topology.deadLetters()], ['held', ['a'], []]);
+    await topology.setState('flow', 'k', { timers: { cancel: { afterMs: 0 } } });
+    assert.equal([await status(), calls], ['cancelled', ['a', 'undo a']]);
+  });
+
+t('a declared error undoes a run, and then calls onFailure, whose own failure only sets problem', async () => {
+  const onFailure = ({ code, name }: Error & { code?: string }, { data }: CloudEvent) =>
+    fail(new Error(`${calls.push([name, code, data])}`));
+  const refuse = () => fail(Object.assign(new NonRetryableError('no'), { code: 'ENO' }));
+  await open((context) => undoable(context, 'a').then(() => context.step('b', refuse)), { onFailure });
+  assert.match(String(await ask(5)), /step "b" failed: no$/);
+  assert.equal(calls, ['a', 'undo a', ['StepError', 'ENO', 5]]);
+  assert.equal(await topology.countStates('flow', { by: 'problem' }), { 'onFailure failed: 3': 1 });
+  await topology.setState('flow', 'k', { timers: { retry: { afterMs: 0 } }, labels: { status: 'running' } });
+  assert.equal([await status(), calls.length], ['failed', 3]);
+});
+
+for (const [change, names, reason] of [
+  ['adds', ['a', 'new'], /asks for step "new".*version/],
+  ['drops', [], /does not ask for step "a".*version/],
+] as const)
+  t(`a deploy that ${change} a past step holds the run before any effect, until a rollback and a retry`, async () => {
+    const codeOf =
+      (all: readonly string[]): Run =>
+      async (context) => {
+        await Promise.all([...all.map((name) => undoable(context, name)), context.waitFor('go')]);
+        await undoable(context, 'z');
+      };
+    await open(codeOf(['a']));
+    await send('start');
+    code = codeOf(names);
+    await send('go');
+    assert.match((await state()).error ?? '', reason);
+    code = codeOf(['a']);
+    await send('other');
+    assert.equal([await status(), calls], ['held', ['a']]);
+    await retry();
+    assert.equal([await status(), calls], ['done', ['a', 'z']]);
+  });
+
+t('a step that waits for its retry does not run with code that no longer fits', async () => {
+  await open(({ step }) => step('a', flaky, { attempts: 2 }));
+  await send('start');
+  code = ({ step }) => Promise.all([step('a', flaky), step('new', flaky)]);
+  await topology.advance(HOUR);
+  assert.equal([await status(), calls.length], ['held', 1]);
+});
+
+t('a run keeps the version that it began with, and older code holds it', async () => {
+  await open(({ waitFor, version }) => waitFor('go').then(() => version), OLD);
+  await send('start', 0, { partitionkey: 'old' });
+  await restart({ version: 2 });
+  await send('start');
+  await restart({ version: 1 });
+  await send('go');
+  assert.match((await state()).error ?? '', /the run has version 2, and the code has 1/);
+  await restart({ version: 3 });
+  await retry();
+  await send('go', 0, { partitionkey: 'old' });
+  assert.equal([(await state()).result, (await state('old')).result], [2, 0]);
+});
+
+t('more steps than one commit holds still fit after a restart, and one retry releases them all', async () => {
+  await open(({ step }) => Promise.all(Array.from({ length: 450 }, (_, n) => step(`${n}`, flaky))));
+  await send('start');
+  await restart();
+  isDown = false;
+  await retry();
+  assert.equal([await status(), calls.length], ['done', 900]);
+});
+
+t('an undo that fails holds the run, and a retry continues the undo', async () => {
+  await open(async (context) => {
+    await undoable(context, 'a');
+    await context.step('b', () => {}, { undo: () => flaky({ id: 'undo b' }) });
+    await context.step('c', () => flaky({ id: 'c' }), { undo: () => calls.push('undo c') });
+  });
+  await send('start');
+  await send('cancel');
+  assert.match(`${await status()}: ${(await state()).error}`, /^held: .*the undo of step "b" failed: down/);
+  isDown = false;
+  await retry();
+  assert.equal([await status(), calls], ['cancelled', ['a', 'c', 'undo b', 'undo b', 'undo a']]);
+});
+
+t('a held run that is written back stays held, and its step can be finished by hand', async () => {
+  await open(async ({ step }) => [await step('a', flaky), await step('b', () => 2)]);
+  await send('start');
+  const held = await state();
+  await topology.setState('flow', 'k', { state: held });
+  assert.equal(await state(), held);
+  await topology.setState('flow', 'k', {
+    state: { ...held, steps: [{ ...held.steps[0], status: 'done', result: 1 }] },
+  });
+  assert.equal((await state()).result, [1, 2]);
+});
+
+t('onExhausted throw allows a fallback, with the original code among the causes', async () => {
+  const options = { onExhausted: 'throw' } as const;
+  await open(async ({ step, call }) => [
+    await step('a', flaky, options).catch(({ code }) => code),
+    await call('b', 'bank', due, options).catch(({ cause }) => cause.code),
+  ]);
+  assert.equal(await ask(), ['EDOWN', 'EDOWN']);
+});
+
+t('a child that fails gives its code, and knows its parent', async () => {
+  const refuse = () => fail(Object.assign(new NonRetryableError('no'), { code: 'ENO' }));
+  await open(async ({ key, step, call }) =>
+    key === 'child'
+      ? await step('a', refuse)
+      : [
+          await call('a', 'in', { type: 'start', partitionkey: 'child' }).catch(({ cause }) => cause.code),
+          await call('b', 'bank', due).catch(({ cause }) => cause.code),
+        ],
+  );
+  bank = refuse;
+  assert.equal([await ask(), (await state('child')).parent], [['ENO', 'ENO'], { pipeline: 'flow', key: 'k' }]);
+});
+
+const REPAIRS: Record<string, () => Promise<unknown>> = {
+  'a retry': retry,
+  'a redrive': () => topology.redrive('bank'),
+  'a retry without the letter': () => topology.redrive('bank', { to: 'out' }).then(retry),
+  'a redrive and a retry at once': async () => {
+    await topology.pause('bank');
+    await topology.redrive('bank');
+    await retry();
+    await topology.resume('bank');
+  },
+};
+for (const [name, repair] of Object.entries(REPAIRS))
+  t(`${name} continues a held call, once and with one idempotency key`, async () => {
+    await open(({ call }) => call('charge', 'bank', due));
+    await send('start');
+    await topology.advance(HOUR);
+    assert.match((await state()).stack ?? '', /at flaky/);
+    await restart();
+    await repair();
+    await topology.advance(HOUR);
+    assert.is(await status(), 'held');
+    isDown = false;
+    await repair();
+    await topology.advance(HOUR);
+    assert.equal([(await state()).result, calls.length, new Set(calls).size, topology.deadLetters()], ['up', 3, 1, []]);
+  });
+
+t('the undo of a call gets its reply, also one that comes after the cancel', async () => {
+  await open(({ call }) => call('a', 'bank', { type: 'charge' }, { undo: (reply) => calls.push(`undo ${reply}`) }));
+  await topology.pause('bank');
+  await send('start');
+  await send('cancel');
+  await topology.resume('bank');
+  assert.equal([await status(), calls], ['cancelled', ['charge', 'undo 1']]);
+});
+
+for (const [rules, settings] of Object.entries({ 'with a version': {}, 'without a version': OLD })) {
+  t(`${rules}, a cancelled child that has not started never starts`, async () => {
+    await open(({ call }) => call('a', 'bank', due, { cancelWith: 'stop' }), settings);
+    await topology.pause('bank');
+    await send('start');
+    await send('cancel');
+    await restart(settings);
+    await topology.resume('bank');
+    assert.equal(calls, ['stop']);
+  });
+
+  t(`${rules}, race waits for a running loser, leaves its events, and undoes it only with the run`, async () => {
+    await open(async ({ race, step, sleep, waitFor, show }) => {
+      const { winner } = await race({
+        slow: () =>
+          step('slow', () => wait(5000).then(() => 'result'), { undo: (one) => calls.push(one) }).then(() =>
+            calls.push('never'),
+          ),
+        twice: async () => [await waitFor('x'), await waitFor('x')],
+        late: () => sleep('late', 1000),
+      });
+      show([winner, (await waitFor('x')).data]);
+      await waitFor('never');
+    }, settings);
+    await send('start');
+    await send('x', 1, { id: 'first' });
+    await topology.advance(2000);
+    await send('x', 2);
+    assert.is((await state()).shown, undefined);
+    await topology.advance(3000);
+    assert.equal([(await state()).shown, calls], [['late', 2], []]);
+    assert.match(log(), /branch "twice" has lost its race, after it had taken event "first"/);
+    await send('cancel');
+    assert.equal(calls, ['result']);
+  });
+
+  t(`${rules}, a plain await is reported while a lost wait is open, and undoes nothing`, async () => {
+    await open(async (context) => {
+      await undoable(context, 'a');
+      await Promise.race([context.waitFor('x'), context.sleep('late', HOUR)]);
+      await new Promise(() => {});
+    }, settings);
+    await send('start');
+    await send('x');
+    assert.match((await state()).error ?? '', /awaits something other than step/);
+    await topology.advance(2 * HOUR);
+    assert.equal(calls, ['a']);
+  });
+
+  t(`${rules}, a wait that has lost a Promise.race passes its event on to its repeat`, async () => {
+    await open(async ({ waitFor, sleep }) => {
+      await Promise.race([waitFor('x'), sleep('a', 10)]);
+      await sleep('b', 1000);
+      return (await waitFor('x', { timeoutMs: 1000 }))?.data;
+    }, settings);
+    await send('start');
+    await topology.advance(500);
+    await send('x', 1);
+    assert.is(await ask(), 1);
+  });
+}
+
+t('a hold ends when its branch loses a race', async () => {
+  await open(
+    async ({ race, step, sleep }) =>
+      (await race({ a: () => step('a', flaky), late: () => sleep('late', HOUR) })).winner,
+  );
+  await send('start');
+  assert.is(await status(), 'held');
+  await topology.advance(HOUR);
+  assert.is((await state()).result, 'late');
+});
+
+t('a start with other data changes nothing, and says so', async () => {
+  await open(async (_, data) => data, { input: fields({ n: number() }) });
+  assert.match(String(await ask({ n: 'x' })), /does not match its schema/);
+  assert.equal([await ask({ n: 1 }), await ask({ n: 1 })], [{ n: 1 }, { n: 1 }]);
+  assert.match(String(await ask({ n: 2 })), /a run with other data/);
+  await send('start', { n: 3 });
+  assert.match(log(), /a run with other data/);
+});
+
+t('with restart, a start replaces an ended run, and one that is sent again starts nothing', async () => {
+  await open(
+    async ({ step, show }, data) => {
+      if (data === 1) show('first');
+      return await step(`step ${data}`, () => calls.push(data));
+    },
+    { restart: true },
+  );
+  await send('early');
+  for (const n of [1, 2, 1, 2]) await send('start', n, { id: `${n}` });
+  const { steps, early, shown } = await state();
+  assert.equal([calls, steps.map(({ name }) => name), early, shown], [[1, 2], ['step 2'], [], undefined]);
+  assert.match(String(await ask(1, { id: '1' })), /it was sent before/);
+});
+
+t('a run keeps its priority after a wait', async () => {
+  await open(({ key, waitFor, step }) => waitFor('go').then(() => step('a', () => calls.push(key))), {
+    priorities: true,
+    concurrency: 1,
+  });
+  await topology.pause('flow', { only: 'tasks' });
+  for (const priority of [5, 3, 1]) {
+    await send('start', 0, { partitionkey: `${priority}`, priority });
+    await send('go', 0, { partitionkey: `${priority}` });
+  }
+  await topology.resume('flow');
+  assert.equal(calls, ['1', '3', '5']);
+});
+
+t('each tick starts a run with keyPerTick, and the start names what a schedule or a definition lacks', async () => {
+  const ticks = (name: string, options: object) => ({
+    name,
+    topic: 'in',
+    generator: { use: 'cron', options: { schedule: '0 * * * *', ...options } },
+  });
+  await open(async () => {}, { limit: {} }, [ticks('good', { keyPerTick: true, type: 'start' }), ticks('bad', {})]);
+  assert.match(log(), /pipeline bad .*add keyPerTick: true and type: "start"/);
+  assert.match(log(), /unknown option limit: did you mean limit/);
+  assert.not.match(log(), /pipeline good/);
+  await topology.advance(2 * HOUR);
+  assert.equal(await topology.countStates('flow', { by: 'status' }), { done: 2 });
+});
+
+t(
+  'without a version, a failed run keeps its events and its checkpoint, and its retry warns of undone steps',
+  async () => {
+    await open(async (context) => {
+      await undoable(context, 'a');
+      const [resumed] = await context.step('b', async (call) => [
+        call.resumed ?? (await call.checkpoint(7)),
+        flaky(call),
+      ]);
+      return [resumed, (await context.waitFor('paid')).data];
+    }, OLD);
+    await send('start');
+    await send('paid', 1);
+    isDown = false;
+    await retry();
+    assert.equal(await ask('other'), [7, 1]);
+    assert.match(log(), /the retry repeats step "a", which was undone.*gets the result of an earlier start/s);
+  },
+);
+
+t('without a version, a cancel keeps a failed run from being retried', async () => {
+  await open(({ step }) => step('a', flaky), OLD);
+  await send('start');
+  await send('cancel');
+  assert.match((await retry().catch(String)) ?? '', /is cancelled/);
+});
+
+t('without a version, a retry and a redrive of a call have one idempotency key', async () => {
+  await open(({ call }) => call('a', 'bank', due), OLD);
+  await send('start');
+  isDown = false;
+  await topology.redrive('bank');
+  await retry();
+  assert.equal([await status(), calls.length, new Set(calls).size], ['done', 3, 1]);
+});
+
+t('without a version, a retried child refuses data that its parent has replaced', async () => {
+  await open(async (context) => {
+    if (context.key === 'child') return await context.step('a', flaky);
+    return await context.call('b', 'in', { type: 'start', partitionkey: 'child', data: await undoable(context, 'a') });
+  }, OLD);
+  await send('start');
+  isDown = false;
+  await retry();
+  assert.match(String(await ask()), /a run with other data/);
+});
+
+t('without a version, a race has the same winner after a retry, and its loser takes no event', async () => {
+  await open(async (context) => {
+    const { winner } = await context.race({ x: () => context.waitFor('x'), a: () => undoable(context, 'a') });
+    await context.step('b', flaky);
+    return [winner, (await context.waitFor('x')).data];
+  }, OLD);
+  await send('start');
+  await send('x', 1);
+  isDown = false;
+  await retry();
+  assert.equal(await ask(), ['a', 1]);
+});
+
+t("a test's own context compiles, in both its earlier forms", async () => {
+  const definition: WorkflowDefinition = {
+    name: 'old',
+    startOn: 'go',
+    run: async (_, { key, now }) => (key === 'basic' ? key : now()),
+  };
+  const unused = () => fail(new Error('unused'));
+  const basic: WorkflowContext = {
+    key: 'basic',
+    options: undefined,
+    step: unused,
+    sleep: unused,
+    waitFor: unused,
+    emit: unused,
+  };
+  const whole: RunContext = {
+    ...basic,
+    key: 'k',
+    step: unused,
+    sleepUntil: unused,
+    call: unused,
+    map: unused,
+    now: () => 1,
+    log: console,
+  };
+  const derived: Parameters<WorkflowDefinition['run']>[1] = whole;
+  const annotated: WorkflowDefinition = { ...definition, run: async (_, context: RunContext) => context.key };
+  const event = unchecked<Parameters<WorkflowDefinition['run']>[0]>({});
+  await open(async () => [defineWorkflow(definition), defineWorkflow(annotated)]);
+  assert.equal(await definition.run(event, { ...basic, sleep: async (name) => void name.trim() }), 'basic');
+  assert.equal([await definition.run(event, derived), await definition.run(event, { ...whole, now: () => 2 })], [1, 2]);
+});
+
+t.run();
