@@ -48,6 +48,8 @@ export class PathRig<State = unknown> {
   #pipelines: Pipelines | null = null;
   #subscription: unknown = null;
   #lives = 0;
+  /** By life. */
+  readonly #plugins = new Map<number, unknown>();
 
   constructor(options: PathOptions<State>) {
     this.options = options;
@@ -135,6 +137,12 @@ export class PathRig<State = unknown> {
     await this.during(this.pipelines.reload({ wanted: (await this.#config()).config }), () => this.status.running > 0);
   }
 
+  /** Reloads with other settings, and the same handler. */
+  async change(settings: PathOptions<State>['settings']): Promise<void> {
+    this.options = { ...this.options, settings: { ...this.options.settings, ...settings } };
+    await this.during(this.pipelines.reload({ wanted: (await this.#config()).config }), () => false);
+  }
+
   async close(): Promise<void> {
     await this.#pipelines?.close();
     this.#pipelines = null;
@@ -155,12 +163,15 @@ export class PathRig<State = unknown> {
 
   async #config() {
     const { handler, hasState = false, declares, settings, pipeline, topic, config } = this.options;
-    const use = defineHandler<undefined, State>({
-      name: `rig-${this.#lives}`,
-      ...(hasState && { state: true }),
-      ...declares,
-      create: (_, { clock }) => handler(clock),
-    });
+    const use =
+      this.#plugins.get(this.#lives) ??
+      defineHandler<undefined, State>({
+        name: `rig-${this.#lives}`,
+        ...(hasState && { state: true }),
+        ...declares,
+        create: (_, { clock }) => handler(clock),
+      });
+    this.#plugins.set(this.#lives, use);
     const retry = { attempts: 3, delayMs: 100, jitter: 0 };
     const inline = {
       propagator: 'log',

@@ -40,6 +40,8 @@ export interface PipelineChange {
   readonly formerly?: string;
   /** The stages to replace. Any other stage keeps running. */
   readonly stages: readonly Stage[];
+  /** True if its handler keeps running, and gets a new `concurrency` or new `limits`. Otherwise absent. */
+  readonly setsLimits?: boolean;
   /** Whether it will read a different topic. */
   readonly moves: boolean;
   readonly keys: readonly string[];
@@ -83,6 +85,8 @@ export function codeOf(use: string): string {
 
 const SOURCE_KEYS = ['generator', 'overflow', 'overflowMax', 'overflowBytesMax'] as const;
 const SINK_KEYS = ['operators', 'to', 'handler', 'handling', 'inFlightMax'] as const;
+/** The keys of a sink that change in place. */
+const LIMIT_KEY = /^handler\.(concurrency|limits)\b/;
 
 export function plan(question: PlanInput): Plan {
   const { running, wanted } = question;
@@ -148,8 +152,9 @@ function changeOf(old: PipelineShape, wanted: PipelineShape, edited: ReadonlySet
   if (keys.length === 0) return null;
   const stages: Stage[] = [];
   if (isRenamed || moves || source.length > 0) stages.push('source');
-  if (isRenamed || moves || sink.length > 0) stages.push('sink');
-  return { pipeline: wanted.name, ...(isRenamed ? { formerly: old.name } : {}), stages, moves, keys };
+  if (isRenamed || moves || !sink.every((key) => LIMIT_KEY.test(key))) stages.push('sink');
+  const inPlace = sink.length > 0 && !stages.includes('sink') ? { setsLimits: true } : {};
+  return { pipeline: wanted.name, ...(isRenamed ? { formerly: old.name } : {}), stages, ...inPlace, moves, keys };
 }
 
 /** Leaves out plugins written inline: `edited` reports their changes, as it does for modules. */

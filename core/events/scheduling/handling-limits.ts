@@ -18,6 +18,9 @@ export interface HandlingLimits extends Limits {
   readonly perTenant?: Limits;
 }
 
+/** The most slots of one thread. */
+export const CONCURRENCY_MAX = 10_000;
+
 export const NO_LIMITS: HandlingLimits = Object.freeze({
   concurrent: null,
   rate: null,
@@ -29,13 +32,22 @@ const SWEEP_FROM = 256;
 
 /** Applies the limits, and keeps the buckets. */
 export class AttemptLimiter {
-  readonly #limits: HandlingLimits;
+  #limits: HandlingLimits;
   readonly #byKey = new Map<string, TokenBucket>();
   #all: TokenBucket | null = null;
   #sweepAt = SWEEP_FROM;
 
   constructor(limits: HandlingLimits) {
     this.#limits = limits;
+  }
+
+  /** Spent tokens still count. */
+  setLimits(limits: HandlingLimits, elapsedMs: number): void {
+    const { rate, perKey } = limits;
+    this.#limits = limits;
+    this.#all = rate && (this.#all?.withRate(rate, elapsedMs) ?? null);
+    if (perKey.rate === null) return this.#byKey.clear();
+    for (const [key, bucket] of this.#byKey) this.#byKey.set(key, bucket.withRate(perKey.rate, elapsedMs));
   }
 
   /** Number of buckets in memory. */

@@ -236,6 +236,16 @@ export class Scheduler {
     return sinceMs === Infinity ? null : Math.max(0, elapsedMs - sinceMs);
   }
 
+  /** Of the events and timers that are due and have not started, the one that has been here longest. Visits every queue. */
+  firstWaiting(): PendingEvent | null {
+    let first: PendingEvent | null = null;
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      const next = queue.cursor?.status === 'retrying' ? queue.cursor.next : queue.cursor;
+      if (next !== null && next.joinedMs <= (first?.joinedMs ?? Infinity)) first = next;
+    }
+    return first;
+  }
+
   /** The earliest events of a kind. Visits every queue, or everything that waits for a time. */
   unfinished(selection: UnfinishedSelection, now: Instant): readonly UnfinishedEvent[] {
     return unfinishedIn({ queues: this.#queues, due: this.#due.items }, selection, now);
@@ -258,13 +268,31 @@ export class Scheduler {
     this.#limiter = new AttemptLimiter(this.#settings.limits);
     this.index.policy = this.#settings.index;
     this.unpark({});
-    for (const event of this.#due.items.filter(({ status }) => status === 'throttled')) this.#resume(event);
+    this.#endThrottling();
     for (const queue of this.#queues.all()) {
       // The calls that outlasted their timeout have ended with their runner.
       queue.holds = 0;
       this.#reschedule(queue);
     }
     if (by !== this.#settings.by) this.#regroup();
+    this.#chooseOrder();
+  }
+
+  /** Applies new limits while events run (E322). Running calls, spent tokens and the pauses of tenants still count. */
+  setLimits({ limits, fairness }: Pick<SchedulerSettings, 'limits' | 'fairness'>, elapsedMs: number): void {
+    const [before, after] = [this.#settings.fairness?.perTenant, fairness?.perTenant];
+    this.#settings = { ...this.#settings, limits, fairness };
+    this.#limiter.setLimits(limits, elapsedMs);
+    this.#endThrottling();
+    if (before && after) this.#fair?.setLimits(after, elapsedMs);
+    else if (before || after) this.#chooseOrder();
+  }
+
+  #endThrottling(): void {
+    for (const event of this.#due.items.filter(({ status }) => status === 'throttled')) this.#resume(event);
+  }
+
+  #chooseOrder(): void {
     const { fairness, backlog } = this.#settings;
     if (fairness !== null || this.#fair !== null) this.#useOrder(fairness ?? (backlog?.bytes ? BY_AGE : null));
   }

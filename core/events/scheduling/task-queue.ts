@@ -40,8 +40,8 @@ export class TaskQueue {
   nextMs = Infinity;
   heldBy: 'slots' | 'limits' | 'limiter' | 'key' | 'tenant' | null = null;
   /** Null unless tenants take turns. */
-  readonly fair: FairTasks | null;
-  readonly #options: TaskQueueOptions;
+  fair: FairTasks | null;
+  #options: TaskQueueOptions;
   readonly #limiter: AttemptLimiter;
   readonly #busy = new Map<string, BusyKey>();
   #lines = new LimiterLines();
@@ -52,6 +52,19 @@ export class TaskQueue {
     this.#options = options;
     this.#limiter = new AttemptLimiter(options.limits);
     this.fair = perTenant === undefined ? null : new FairTasks(perTenant, options);
+  }
+
+  /** Applies new limits while tasks run (E322). Call `reset` afterwards. */
+  setLimits(changed: Pick<TaskQueueOptions, 'slots' | 'limits'>, elapsedMs: number): void {
+    const { perTenant } = changed.limits;
+    this.#options = { ...this.#options, ...changed };
+    this.#limiter.setLimits(changed.limits, elapsedMs);
+    if (perTenant === undefined) this.fair = null;
+    else if (this.fair !== null) this.fair.setLimits(perTenant, elapsedMs);
+    else {
+      this.fair = new FairTasks(perTenant, this.#options);
+      for (const [key, { calls }] of this.#busy) this.fair.running.add(tenantOf(key), calls);
+    }
   }
 
   /** Follows these partitions, each from its start. */

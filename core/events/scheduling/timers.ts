@@ -104,6 +104,11 @@ export class Timers {
     return this.#behind;
   }
 
+  /** The outcomes of tasks that the scheduler has. */
+  get outcomes(): number {
+    return this.#outcomes.size;
+  }
+
   get hasReleased(): boolean {
     return this.#released.size > 0;
   }

@@ -16,7 +16,7 @@ import { DEFAULT_PRIORITY, type Lane, type Rank, tenantOf } from '../../tenants/
 import { type LaneEntry, positionAfter } from '../../tenants/lane-index.ts';
 import { TenantCounts } from '../../tenants/tenant-counts.ts';
 import { type DueItem, DueQueue } from '../due-queue.ts';
-import { NO_LIMITS } from '../handling-limits.ts';
+import { type Limits, NO_LIMITS } from '../handling-limits.ts';
 import { LONG_WAIT_MS } from '../index-plan.ts';
 import type { KeyQueue } from '../key-queue.ts';
 import type { PendingEvent } from '../pending-event.ts';
@@ -129,6 +129,10 @@ export class FairQueues {
 
   get running(): TenantCounts {
     return this.#rotation.running;
+  }
+
+  setLimits(perTenant: Limits, elapsedMs: number): void {
+    this.#rotation.setLimits(perTenant, elapsedMs);
   }
 
   pause(tenant: string, forMs: number, elapsedMs: number): void {

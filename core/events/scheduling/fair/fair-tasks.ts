@@ -41,6 +41,10 @@ export class FairTasks {
     return this.#rotation.running;
   }
 
+  setLimits(perTenant: Limits, elapsedMs: number): void {
+    this.#rotation.setLimits(perTenant, elapsedMs);
+  }
+
   pause(tenant: string, forMs: number, elapsedMs: number): void {
     this.#rotation.pause(tenant, forMs, elapsedMs);
   }

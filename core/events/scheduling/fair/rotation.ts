@@ -24,7 +24,7 @@ export type TenantLimit = 'perTenant.concurrent' | 'perTenant.perSecond' | 'outa
 
 export class Rotation<Work> {
   readonly running = new TenantCounts();
-  readonly #concurrent: number;
+  #concurrent: number;
   readonly #rates: AttemptLimiter;
   readonly #newWork: (limiter: Lane['limiter']) => Work;
   readonly #byTenant = new Map<string, OpenLane<Work>[]>();
@@ -56,6 +56,12 @@ export class Rotation<Work> {
   /** The elapsed time at which `wake` has something to do. */
   get nextMs(): number {
     return this.#throttled.first?.dueMs ?? Infinity;
+  }
+
+  setLimits({ concurrent, rate }: Limits, elapsedMs: number): void {
+    this.#concurrent = concurrent ?? Infinity;
+    this.#rates.setLimits({ ...NO_LIMITS, perKey: { concurrent: null, rate } }, elapsedMs);
+    for (const tenant of this.#byTenant.keys()) this.release(tenant);
   }
 
   lanesOf(tenant: string): readonly OpenLane<Work>[] {

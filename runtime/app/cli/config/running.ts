@@ -123,7 +123,7 @@ function formatStep(step: PlanStep): string {
     case 'change-pipeline':
       if (step.formerly !== undefined)
         return `rename pipeline  ${step.formerly} to ${step.pipeline} (${step.keys.join(', ')})`;
-      return `change pipeline  ${step.pipeline}: ${step.stages.map((stage) => STAGES[stage]).join(' and ')} (${step.keys.join(', ')})`;
+      return `change pipeline  ${step.pipeline}: ${[...step.stages.map((stage) => STAGES[stage]), ...(step.setsLimits ? ['its limits, in place'] : [])].join(' and ')} (${step.keys.join(', ')})`;
     case 'add-pipeline':
       return `add pipeline     ${step.pipeline}`;
     case 'close-topic':

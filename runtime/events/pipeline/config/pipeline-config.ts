@@ -4,7 +4,11 @@
  */
 
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
-import type { HandlingLimits, Limits } from '../../../../core/events/scheduling/handling-limits.ts';
+import {
+  CONCURRENCY_MAX,
+  type HandlingLimits,
+  type Limits,
+} from '../../../../core/events/scheduling/handling-limits.ts';
 import { OVERFLOW_POLICIES } from '../../../../core/events/scheduling/overflow.ts';
 import {
   EVENT_RETRY_SETTINGS,
@@ -92,7 +96,7 @@ export const HANDLER_SETTINGS = {
    */
   threads: derived(number({ min: 0, max: 64, whole: true })),
   /** Number of events, with different keys, that each thread handles at once. `null`: the plugin's own default, or else 1. */
-  concurrency: optional(number({ min: 1, max: 10_000, whole: true })),
+  concurrency: optional(number({ min: 1, max: CONCURRENCY_MAX, whole: true })),
   /**
    * For a handler after operators. `partition`: the handler is part of the operators' transaction, so a retry blocks its batch. `key`: it
    * runs as the pipeline `<pipeline>.handler`, on a topic of that name, so a retry blocks only its key.

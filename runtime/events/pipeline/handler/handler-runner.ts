@@ -33,6 +33,8 @@ export interface HandlerRunner {
   listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void;
   /** Takes as many events as it has room for. */
   feed(source: RunSource): void;
+  /** Running calls continue. Nothing starts while they exceed the new limits. */
+  setLimits(limits: RunnerLimits): void;
   /** Returns the events that it has taken and not started. */
   recall(): void;
   /** Aborts the signals of the running events that match. What their calls return then is discarded. */
@@ -44,6 +46,12 @@ export interface HandlerRunner {
   readonly entryKeyFinders?: EntryKeyFinders;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
+}
+
+export interface RunnerLimits {
+  /** For each thread. */
+  readonly concurrency: number;
+  readonly limits: HandlingLimits;
 }
 
 /** The `keyOfEntry` of each operator with state, by its name in the change log. Null if it has none. */

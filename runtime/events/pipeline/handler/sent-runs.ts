@@ -36,6 +36,8 @@ export class SentRuns {
   /** Runs that have a row, and their events that have not come back. */
   runs = 0;
   eventCount = 0;
+  /** After a change of `concurrency`: so many of its runs have started, even if it has fewer slots now. */
+  started = 0;
   /** Its one run must have the thread to itself. */
   isExclusive = false;
 
@@ -201,6 +203,7 @@ export class SentRuns {
       this.#runs[row] = null;
       this.#freeRows.push(row);
       this.runs -= 1;
+      if (this.started > 0) this.started -= 1;
       this.isExclusive = false;
     }
     return taken;

@@ -36,6 +36,7 @@ export type SlotMessage =
   | RunsMessage
   | MainResponse
   | TaskMessage
+  | { readonly type: 'concurrency'; readonly concurrency: number }
   /** Each call is a row, and the index of an event in its run. */
   | { readonly type: 'abort'; readonly calls: readonly (readonly [number, number])[]; readonly reason: string };
 

@@ -11,13 +11,13 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
-import { type HandlingLimits, NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
+import { CONCURRENCY_MAX, type HandlingLimits, NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { asError } from '../../../../core/kit/errors.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { type StartTimer, systemTimer } from '../../shared/seams.ts';
-import type { HandlerRunner, RunnerLoad, RunSource } from './handler-runner.ts';
+import type { HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from './handler-runner.ts';
 import { MainServices } from './main-calls.ts';
 import type { Outcome } from './outcome.ts';
 import { SentRuns, type ThreadEnd } from './sent-runs.ts';
@@ -96,7 +96,8 @@ export class SlotRunner implements HandlerRunner {
   readonly main = new MainServices();
   readonly tasks: SentTasks | undefined;
   unit: 'event' | 'batch' = 'event';
-  readonly #options: SlotRunnerOptions;
+  #options: SlotRunnerOptions;
+  readonly #firstConcurrency: number;
   readonly #workers: readonly Worker[];
   readonly #totals = { calls: 0, totalMs: 0, waitedMs: 0, restarts: 0 };
   readonly #warned = new Set<string>();
@@ -112,6 +113,7 @@ export class SlotRunner implements HandlerRunner {
 
   constructor(options: SlotRunnerOptions) {
     this.#options = options;
+    this.#firstConcurrency = options.concurrency;
     this.#workers = Array.from({ length: options.threads }, () => ({
       sent: this.#newSentRuns(),
       thread: null,
@@ -148,7 +150,7 @@ export class SlotRunner implements HandlerRunner {
   get load(): RunnerLoad {
     const slots = this.#slots;
     let running = 0;
-    for (const { sent } of this.#workers) running += Math.min(slots, sent.runs);
+    for (const { sent } of this.#workers) running += Math.min(Math.max(slots, sent.started), sent.runs);
     return { slots: slots * this.#workers.length, running, meanMs: this.#meanMs, ...this.#totals };
   }
 
@@ -180,6 +182,15 @@ export class SlotRunner implements HandlerRunner {
     if (this.#options.contextsOf !== undefined) source.announce?.();
     for (const worker of this.#workers) this.#send(worker);
     if (next === null && this.tasks === undefined) this.#planStealing();
+  }
+
+  setLimits({ concurrency, limits }: RunnerLimits): void {
+    this.#options = { ...this.#options, concurrency, limits };
+    this.recall();
+    for (const { sent, thread } of this.#workers) {
+      sent.started = sent.runs;
+      thread?.post({ type: 'concurrency', concurrency });
+    }
   }
 
   recall(): void {
@@ -296,7 +307,8 @@ export class SlotRunner implements HandlerRunner {
   }
 
   #newSentRuns(): SentRuns {
-    return new SentRuns(this.#options.concurrency + AHEAD_BATCHES * this.#options.batchMax);
+    // Shared memory cannot grow with `setLimits`. Rows that are never used are never touched.
+    return new SentRuns(CONCURRENCY_MAX + AHEAD_BATCHES * this.#options.batchMax);
   }
 
   /** @returns null once the thread has loaded the handler; otherwise why it could not */
@@ -323,6 +335,9 @@ export class SlotRunner implements HandlerRunner {
           this.#tell(sent.end({ ...why, mayBeTask }, this.unit));
         },
       });
+      // The host knows only the first `concurrency`.
+      const { concurrency } = this.#options;
+      if (concurrency !== this.#firstConcurrency) worker.thread.post({ type: 'concurrency', concurrency });
     });
   }
 

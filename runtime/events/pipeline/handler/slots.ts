@@ -74,7 +74,7 @@ export class Slots {
   readonly main = new MainCaller(() => this.#report());
   readonly #options: SlotsOptions;
   readonly #tasks: TaskCalls;
-  readonly #count: number;
+  #count: number;
   readonly #now: () => number;
   readonly #queue = new Fifo<SlotRun>();
   /** Runs that keep their slot, and continue after the next report. */
@@ -109,6 +109,10 @@ export class Slots {
 
   take(message: SlotMessage): void {
     if (message.type === 'runs') return this.#enqueue(message);
+    if (message.type === 'concurrency') {
+      if (this.unit === 'event') this.#count = message.concurrency;
+      return this.#fill();
+    }
     if (message.type === 'response') return this.main.onResponse(message);
     if (message.type !== 'abort') return this.#isClosed ? undefined : this.#tasks.take(message);
     for (const [row, at] of message.calls) {

@@ -243,6 +243,11 @@ export class Intake {
     if (!isStarted) this.#start();
   }
 
+  setLimits(changed: Pick<IntakeSettings, 'inFlightMax' | 'limits' | 'fairness'>): void {
+    this.#settings = { ...this.settings, ...changed };
+    this.scheduler.setLimits(changed, this.#options.seams.clock.elapsedMs());
+  }
+
   /** Pulls nothing more until the next sink is attached. */
   detach(): void {
     this.#reader = null;

@@ -345,13 +345,7 @@ async function makeSink(
       throw new PluginError(plugin, hook, cause);
     });
   }
-  if (checked.handler !== null && isFair(handling) && store.kind === 'none') {
-    const why =
-      'limits.perTenant and priorities need an index of waiting events, and so a propagator with prepare, scan and progress, such as log';
-    throw new PluginError(plugin, hook, new Error(why));
-  }
-  const warning = checked.handler && perKeyWarning(checked.handler);
-  for (const text of [warning ?? [], checked.handler?.warnings ?? []].flat()) seams.log.warn(text);
+  checkLimits(checked, intake, services);
   const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
   const sink = new Sink({
     pipeline,
@@ -382,6 +376,18 @@ async function makeSink(
     });
   };
   return { sink, states: known, ready };
+}
+
+/** @throws PluginError if its topic does not allow its limits */
+export function checkLimits(checked: CheckedPipeline, { store }: Intake, { seams }: PipelineServices): void {
+  const { plugin, hook } = stepOf(checked);
+  if (checked.handler !== null && isFair(checked.config.handling) && store.kind === 'none') {
+    const why =
+      'limits.perTenant and priorities need an index of waiting events, and so a propagator with prepare, scan and progress, such as log';
+    throw new PluginError(plugin, hook, new Error(why));
+  }
+  const warning = checked.handler && perKeyWarning(checked.handler);
+  for (const text of [warning ?? [], checked.handler?.warnings ?? []].flat()) seams.log.warn(text);
 }
 
 function peersOf({ requests, redriveRequests, znodes, watch }: PipelineServices): RequestPeers {
@@ -463,7 +469,7 @@ async function requireStore({ kind, topic }: PipelineStore): Promise<void> {
   if (kind === 'durable') await topic.own.open();
 }
 
-function inFlightMaxOf({ config, handler, operators }: CheckedPipeline): number {
+export function inFlightMaxOf({ config, handler, operators }: CheckedPipeline): number {
   const slots = handler === null ? 1 : handler.concurrency * Math.max(1, handler.config.threads);
   const least = operators.length > 0 && handler === null ? OPERATORS_IN_FLIGHT : IN_FLIGHT.min;
   return config.inFlightMax ?? Math.max(least, Math.min(IN_FLIGHT.max, CREDITS_PER_SLOT * slots));

@@ -17,7 +17,7 @@ import { instantOf, type Seams } from '../../shared/seams.ts';
 import { type Commit, lettersOf } from '../commit/commit.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { Executor } from '../executor/executor.ts';
-import type { HandlerRunner, RunnerLoad } from '../handler/handler-runner.ts';
+import type { HandlerRunner, RunnerLimits, RunnerLoad } from '../handler/handler-runner.ts';
 import { joined, type StepName } from '../handler/outcome.ts';
 import type { Limiters } from '../limiters/limiters.ts';
 
@@ -110,6 +110,13 @@ export class HandlerStage {
         : Math.min(handler.batchMax, this.#ratedMax);
     if (runner.unit === 'batch') return allowed;
     return Math.min(allowed, slots * Math.max(1, Math.floor(BATCH_MS / (meanMs ?? Infinity))));
+  }
+
+  setLimits(changed: RunnerLimits): void {
+    const { runner, seams } = this.#options;
+    runner.setLimits(changed);
+    this.#scheduler.setLimits({ limits: runner.limits, fairness: null }, seams.clock.elapsedMs());
+    this.#onChange();
   }
 
   /** Resolves once the handler is loaded. */

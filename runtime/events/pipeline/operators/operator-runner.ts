@@ -34,7 +34,7 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../handler/causes.ts';
-import type { EntryKeyFinders, HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
+import type { EntryKeyFinders, HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import type { Limiters } from '../limiters/limiters.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
@@ -130,6 +130,10 @@ class OperatorRunner implements HandlerRunner {
 
   async ready(): Promise<void> {
     await this.#options.stage?.ready();
+  }
+
+  setLimits(changed: RunnerLimits): void {
+    this.#options.stage?.setLimits(changed);
   }
 
   listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void {

@@ -18,7 +18,15 @@ import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import type { LettersTopic } from '../dead-letters/dead-letters.ts';
 import type { Intake } from '../intake/intake.ts';
-import { joinGroup, lettersTopicOf, makeStages, type PipelineServices } from '../lifecycle/make-pipeline.ts';
+import {
+  checkLimits,
+  inFlightMaxOf,
+  joinGroup,
+  lettersTopicOf,
+  logsFor,
+  makeStages,
+  type PipelineServices,
+} from '../lifecycle/make-pipeline.ts';
 import type { Pipeline, Stages } from '../lifecycle/pipeline.ts';
 import type { OperatorStates } from '../state/operator-states.ts';
 import type { Topic } from '../topics/topic.ts';
@@ -31,7 +39,7 @@ interface ReplacementOptions {
   readonly old: CheckedPipeline | null;
   /** Null: the pipeline is removed. */
   readonly wanted: CheckedPipeline | null;
-  readonly change: Pick<PipelineChange, 'stages' | 'moves'>;
+  readonly change: Pick<PipelineChange, 'stages' | 'moves' | 'setsLimits'>;
 }
 
 const NOTHING: Stages = Object.freeze({ source: null, sink: null });
@@ -44,6 +52,7 @@ export class PipelineReplacement {
   readonly #wanted: CheckedPipeline | null;
   readonly #stages: readonly Stage[];
   readonly #moves: boolean;
+  readonly #setsLimits: boolean;
   readonly #oldTopic: Topic;
   readonly #oldLetters: LettersTopic;
   #oldIntake: Intake | null = null;
@@ -61,6 +70,7 @@ export class PipelineReplacement {
     this.#wanted = wanted;
     this.#stages = change.stages;
     this.#moves = change.moves;
+    this.#setsLimits = change.setsLimits === true;
     this.#oldTopic = pipeline.topic;
     this.#oldLetters = pipeline.letters.place;
   }
@@ -96,6 +106,8 @@ export class PipelineReplacement {
     if (wanted === null) return;
     const topic = services.topics.named(wanted.config.topic);
     this.#topic = topic;
+    if (this.#setsLimits && this.pipeline.intake !== null)
+      checkLimits(wanted, this.pipeline.intake, logsFor(wanted.config.name, services));
     const isFresh = this.#moves || this.#oldIntake === null;
     const wantsSink = this.#stages.includes('sink') && isReader(wanted.config);
     this.#intake = !wantsSink ? null : isFresh ? joinGroup(wanted, topic, services) : this.#oldIntake;
@@ -120,6 +132,10 @@ export class PipelineReplacement {
       if (pipeline.status().state === 'paused') successor.pause();
     }
     if (this.#topic !== null) successor.take(this.#created, this.#topic);
+    if (this.#setsLimits && this.#wanted?.handler) {
+      const { config: handler, concurrency } = this.#wanted.handler;
+      successor.stages.sink?.sink.setLimits({ handler, concurrency, inFlightMax: inFlightMaxOf(this.#wanted) });
+    }
     if (this.#wanted !== null) successor.start();
   }
 

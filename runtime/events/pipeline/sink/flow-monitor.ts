@@ -19,7 +19,7 @@ interface FlowMonitorOptions {
   readonly flow: { stall(): Stall | null; lateTimers(): LateTimers | null; lag(): Promise<number | null> };
   readonly runner: HandlerRunner;
   readonly scheduler: Scheduler;
-  readonly limits: HandlingLimits;
+  readonly limits: () => HandlingLimits;
   readonly seams: Seams;
   readonly signal: AbortSignal;
   readonly onChange: () => void;
@@ -91,7 +91,7 @@ export class FlowMonitor {
     const { runner, scheduler, seams, limits } = this.#options;
     const { slots, calls, totalMs, waitedMs } = runner.load;
     const waits = waitedMs > WAITING_SHARE * totalMs && waitedMs > WAITING_MIN_MS * calls;
-    const isLimited = limits.concurrent !== null || limits.rate !== null || scheduler.shared !== null;
+    const isLimited = limits().concurrent !== null || limits().rate !== null || scheduler.shared !== null;
     if (this.#hasSuggested || slots > 1 || runner.unit === 'batch' || isLimited || !waits) return;
     const lag = scheduler.ready === 0 ? null : await this.#options.flow.lag();
     // A topic that is full cannot grow, but its generator waits.

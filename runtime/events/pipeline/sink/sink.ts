@@ -103,7 +103,7 @@ export class Sink implements IntakeReader {
   readonly requests: TaskRequests | null;
   readonly replies: StoredReplies;
   isPaused = false;
-  readonly #options: SinkOptions;
+  #options: SinkOptions;
   readonly #scheduler: Scheduler;
   readonly #executor: Executor;
   readonly #committer: Committer;
@@ -185,7 +185,15 @@ export class Sink implements IntakeReader {
       seams,
       onChange,
     });
-    this.#monitor = new FlowMonitor({ flow: this, runner, scheduler, limits: handler.limits, seams, signal, onChange });
+    this.#monitor = new FlowMonitor({
+      flow: this,
+      runner,
+      scheduler,
+      limits: () => this.#options.handler.limits,
+      seams,
+      signal,
+      onChange,
+    });
     runner.listen((outcomes) => {
       if (signal.aborted) return;
       const { outage } = this.#executor;
@@ -398,6 +406,21 @@ export class Sink implements IntakeReader {
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#keepTicking();
+    this.onChange();
+  }
+
+  /** Takes a new `concurrency` and new `limits`, and interrupts nothing. */
+  setLimits({
+    concurrency,
+    handler,
+    inFlightMax,
+  }: Pick<SinkOptions, 'handler' | 'inFlightMax'> & { readonly concurrency: number }): void {
+    const { runner, seams } = this.#options;
+    const { limits } = handler;
+    this.#options = { ...this.#options, handler, inFlightMax };
+    runner.setLimits({ concurrency, limits });
+    this.intake.setLimits({ inFlightMax, limits: runner.limits, fairness: fairnessOf(handler, runner, seams.log) });
+    this.tasks?.setLimits({ slots: runner.load.slots, limits });
     this.onChange();
   }
 

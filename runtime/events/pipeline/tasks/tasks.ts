@@ -185,6 +185,11 @@ export class Tasks {
     return status === 'ready' && !isAborted && this.#isOwn(home) && !this.#erasing?.has(key) && !this.outcomes.has(ref);
   }
 
+  setLimits(changed: Pick<SentTasks['options'], 'slots' | 'limits'>): void {
+    this.queue.setLimits(changed, this.#options.seams.clock.elapsedMs());
+    this.#loads = null;
+  }
+
   /** The stored pauses may have changed. */
   followPause(): void {
     this.isPaused = this.#options.areTasksPaused();
