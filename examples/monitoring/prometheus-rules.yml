@@ -131,6 +131,25 @@ groups:
           summary: A lost disk would lose the last {{ $value }} seconds
           description: The continuous backup is failing or too slow. `npx threadkeeper status` has the cause.
 
+      - alert: ThreadkeeperWorkFailed
+        expr: sum by (job, pipeline) (threadkeeper_pipeline_work_failed) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} dead letters or keys of {{ $labels.pipeline }} need attention"
+          description: Open the pipeline on the web page, fix the cause, and then redrive, retry or discard them.
+
+      # Raise 900 if your jobs may wait for longer.
+      - alert: ThreadkeeperWorkWaits
+        expr: threadkeeper_pipeline_work_oldest_waiting_seconds > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Events or steps of {{ $labels.pipeline }} have waited for more than 15 minutes
+          description: See what holds them with `npx threadkeeper status`.
+
       # Raise 100 if your events come in larger bursts.
       - alert: ThreadkeeperLagGrows
         expr: deriv(threadkeeper_group_lag[15m]) > 0 and min_over_time(threadkeeper_group_lag[15m]) > 100

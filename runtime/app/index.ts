@@ -18,6 +18,7 @@ export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';
 export type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
 export type { TenantStatus } from '../../core/events/scheduling/fair/waiting-tenants.ts';
+export type { WorkStatus } from '../../core/events/scheduling/work.ts';
 export type { KeyChange } from '../../core/events/state/key-record.ts';
 export type { SetStateOptions } from '../../core/events/state/set-state.ts';
 export type { CountOptions, KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';

@@ -60,6 +60,7 @@ import { LocalCalls } from './operations/local-calls.ts';
 import { Operations } from './operations/runtime-operations.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './operations/table.ts';
 import type { AllProcesses } from './processes/all-processes.ts';
+import { withAllWork } from './processes/combined-flows.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 import type { Processes } from './processes/processes.ts';
 import type { ReplicaPorts, RuntimeStatus } from './runtime-status.ts';
@@ -419,15 +420,18 @@ export class Runtime extends Operations {
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
     const disk = this.#openLog?.upkeep.disk?.status;
+    // Each process measures for its report.
+    if (this.allProcesses === null) await this.#pipelines?.measureWork();
+    const { pipelines = [], topics = [], ...rest } = this.#pipelines?.status() ?? {};
     return {
       ...(isHere(ensemble) ? {} : { connection: ensemble.connection }),
       replicas: (isHere(ensemble) ? await ensemble.inspect() : []).map((status) => ({
         ...status,
         ...this.#portsOf(status.id),
       })),
-      pipelines: this.#pipelines?.status() ?? { pipelines: [], topics: [] },
-      ...(isHere(ensemble) ? {} : { processes }),
       ...(disk && { disk }),
+      pipelines: { ...rest, pipelines: pipelines.map((one) => withAllWork(one, processes)), topics },
+      ...(isHere(ensemble) ? {} : { processes }),
       ...(damaged.length === 0 ? {} : { damaged }),
       ...(leftBehind.length === 0 ? {} : { leftBehind }),
       ...(this.#backup === undefined ? {} : { backup: this.#backup.status }),

@@ -7,6 +7,8 @@ const NAME_CHARS_MAX = 64;
 const VALUE_CHARS_MAX = 256;
 /** A key with this label needs attention. */
 export const PROBLEM_LABEL = 'problem';
+/** A key with this label has work that waits for a timer. */
+export const DELAYED_LABEL = 'delayed';
 
 /** A key's labels, by name. */
 export type Labels = Readonly<Record<string, string>>;

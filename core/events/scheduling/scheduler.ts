@@ -217,6 +217,14 @@ export class Scheduler {
     return this.#isDueHeldUp && (this.#due.first?.dueMs ?? Infinity) <= wallMs;
   }
 
+  /** Events that wait for their `notbefore` or a backoff, without those that are due and wait for room in the ready list. */
+  delayedAfter(wallMs: number): number {
+    if (!this.isOverdue(wallMs)) return this.counts.delayed + this.counts.retrying;
+    return this.#due.items.filter(
+      ({ status, dueMs }) => dueMs > wallMs && (status === 'delayed' || status === 'retrying'),
+    ).length;
+  }
+
   /** Milliseconds until `wake` has something to do, or the rate allows a start; null if nothing waits for a time. */
   waitMs({ elapsedMs, wallMs }: Instant): number | null {
     const waitMs = Math.min(

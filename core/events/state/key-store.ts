@@ -19,11 +19,12 @@
  */
 
 import { LabelIndex } from '../labels/label-index.ts';
-import { type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
+import { DELAYED_LABEL, type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
 import { type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
 import { StoredCounts } from '../store/stored-counts.ts';
 import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
+import { STAMPS_PER_MS } from '../tenants/lane.ts';
 import { BacklogIndex } from './backlog-index.ts';
 import { dueMsOf, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
@@ -76,6 +77,8 @@ export interface PartitionCounts {
   problems?: number;
   /** Keys whose label `status` is `failed`. */
   failed?: number;
+  /** Keys with the label `delayed`. */
+  delayedKeys?: number;
   tasks?: TaskCounts;
   /** Waiting events with a rank. */
   backlog?: { events: number; bytes: number };
@@ -300,6 +303,13 @@ export class KeyStore {
     return this.tasks.recent(ref) ?? taskIn(this.note(ref));
   }
 
+  /** Since when the tasks that start next in a partition have been ready, in wall time. Infinity if none waits. */
+  taskSinceMs(home: number, isBusy: (ref: string) => boolean): number {
+    if (!this.counts.partitions[home]?.tasks?.open) return Infinity;
+    const next = [...this.tasks.nextIn(home, isBusy)].flatMap(({ ref }) => this.task(ref) ?? []);
+    return Math.min(...next.map(({ order, dueMs }) => Math.max(Number.parseInt(order, 36) / STAMPS_PER_MS, dueMs)));
+  }
+
   notes(range: KeyRange): Note[] {
     return namesIn(this.#store, 'n', range).flatMap((name) => this.note(name) ?? []);
   }
@@ -327,6 +337,12 @@ export class KeyStore {
       const dueMs = Number(at.slice(prefix.length, prefix.length + TIME_DIGITS));
       return { at, dueMs, name: kind === 'delayed' ? String(idIn(name)) : name };
     });
+  }
+
+  /** How many delayed events of a partition are due after this time, counted up to a limit. */
+  countDelayedAfter(partition: number, wallMs: number, limit: number): number {
+    return this.due('delayed', partition, { from: dueKey('delayed', partition, Math.floor(wallMs) + 1, ''), limit })
+      .length;
   }
 
   /** Takes a committed record. */
@@ -371,10 +387,12 @@ export class KeyStore {
   }
 
   #countLabels({ partition }: StoredKey, text: string, sign: 1 | -1): void {
-    if (!text.includes(PROBLEM_LABEL) && !text.includes('failed')) return;
+    if (!text.includes(PROBLEM_LABEL) && !text.includes('failed') && !text.includes(DELAYED_LABEL)) return;
     const labels: Labels = JSON.parse(text);
     const counts = this.#countsOf(partition);
     if (labels[PROBLEM_LABEL] !== undefined) counts.problems = (counts.problems ?? 0) + sign;
+    // The store of an earlier release has not counted its keys.
+    if (labels[DELAYED_LABEL] !== undefined) counts.delayedKeys = Math.max(0, (counts.delayedKeys ?? 0) + sign);
     if (labels.status === 'failed') counts.failed = (counts.failed ?? 0) + sign;
   }
 

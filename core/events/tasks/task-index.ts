@@ -27,6 +27,8 @@ export interface ReadyEntry extends Pick<StoredTask, 'ref' | 'key' | 'home' | 'l
 export interface TaskCounts {
   /** Tasks that run or wait, without requests. */
   open: number;
+  /** Those of them that are in a backoff. */
+  delayed?: number;
   /** Open requests, by the pipeline that replies. */
   requests?: readonly (readonly [pipeline: string, count: number])[];
   /** Outcomes that wait for `onTask`, and those in dead letters. */
@@ -36,6 +38,8 @@ export interface TaskCounts {
 
 export type TimedKind = 'wake' | 'outcome';
 const PREFIXES = { wake: 'B', outcome: 'O' } as const;
+/** The value of an entry that counts as `delayed`. Those of earlier releases don't. */
+const BACKOFF = 'b';
 const REF_AT = 2 * ORDER_DIGITS;
 /** A rank is a priority, and the orders of a lineage and of its task. */
 const RANK_DIGITS = 1 + REF_AT;
@@ -120,6 +124,17 @@ export class TaskIndex {
       at === undefined ? null : readyEntryAt({ at, home }, limiter),
       (one) => one.home === home && one.limiter === limiter && one.at >= from,
     );
+  }
+
+  /** A partition's first ready task that is not busy, for each limiter and priority. */
+  *nextIn(home: number, isBusy: (ref: string) => boolean): Generator<ReadyEntry> {
+    for (const limiter of [undefined, ...this.limitersIn(home)]) {
+      for (let next = this.firstReady(home, '', limiter); next !== null; ) {
+        const isWaiting = !isBusy(next.ref);
+        if (isWaiting) yield next;
+        next = this.firstReady(home, isWaiting ? String(laneOf(next).priority + 1) : `${next.at}\0`, limiter);
+      }
+    }
   }
 
   firstInLane(lane: Lane, from: string, matches: (task: ReadyEntry) => boolean): ReadyEntry | null {
@@ -224,7 +239,13 @@ export class TaskIndex {
 
   #setTimed(task: StoredTask, value: '' | null): void {
     const entry = timedEntryOf(task);
-    if (entry !== null) this.#store.set(`${PREFIXES[entry.kind]}${task.home}/${entry.at}`, value);
+    if (entry === null) return;
+    const name = `${PREFIXES[entry.kind]}${task.home}/${entry.at}`;
+    if (entry.kind !== 'wake' || task.request || task.isAborted) return this.#store.set(name, value);
+    const { tasks } = this.#countsOf(task.home);
+    const more = Number(value !== null) - Number(this.#store.get(name) === BACKOFF);
+    if (tasks !== undefined) tasks.delayed = (tasks.delayed ?? 0) + more;
+    this.#store.set(name, value === null ? null : BACKOFF);
   }
 
   #count({ home, status, request }: StoredTask, sign: 1 | -1): void {

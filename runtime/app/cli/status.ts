@@ -6,7 +6,7 @@ import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { lossAdvice } from '../../events/shared/loss-advice.ts';
 import { describeConnection } from '../connection.ts';
-import { type CombinedFlow, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';
+import { type CombinedFlow, callMsOf, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';
 import type { ProcessStatus } from '../processes/process-reports.ts';
 import type { RuntimeStatus } from '../runtime.ts';
 import { type AskFlags, printAnswer } from './asking.ts';
@@ -129,6 +129,7 @@ function alone(pipeline: PipelineStatus): CombinedFlow {
   const problem = `${name}: its generator is ${generator}: ${generatorProblem}`;
   return {
     ...pipeline,
+    handlerMs: callMsOf(pipeline),
     problems: [
       ...(generatorProblem === null ? [] : [problem]),
       ...stallLines(pipeline),
@@ -147,13 +148,28 @@ const FLOW_HEADS = ['pipeline', ...FLOW_KEYS.slice(1).map((key) => key.replace(/
 function formatFlows(pipelines: readonly CombinedFlow[]): readonly string[] {
   const flows = pipelines.map((pipeline) => FLOW_KEYS.map((key) => String(pipeline[key])));
   const troubles = pipelines.flatMap(({ problems }) => problems);
-  return flows.length === 0 ? [] : ['', formatTable(FLOW_HEADS, flows), ...formatWork(pipelines), ...troubles];
+  return flows.length === 0
+    ? []
+    : ['', formatTable(FLOW_HEADS, flows), ...formatWork(pipelines), ...formatCalls(pipelines), ...troubles];
 }
 
-const WORK_HEADS = ['pipeline', 'running', 'retrying', 'stored', 'keys', 'timers', 'oldest', 'calls', 'per call'];
+/** Events and tasks alike. A process of an older release reports none. */
+function formatWork(pipelines: readonly CombinedFlow[]): readonly string[] {
+  const counts = ['waiting', 'delayed', 'running', 'failed'] as const;
+  const rows = pipelines
+    .filter(({ slots, work }) => slots > 0 && work !== undefined)
+    .map(({ name, work }) => [
+      name,
+      ...counts.map((count) => String(work[count])),
+      formatDuration(work.oldestWaitingMs),
+    ]);
+  return rows.length === 0 ? [] : ['', formatTable(['work of', ...counts, 'longest wait'], rows)];
+}
+
+const CALL_HEADS = ['pipeline', 'running', 'retrying', 'stored', 'keys', 'timers', 'oldest', 'calls', 'per call'];
 
 /** What the handlers are doing. A pipeline that only generates has no row. */
-function formatWork(pipelines: readonly CombinedFlow[]): readonly string[] {
+function formatCalls(pipelines: readonly CombinedFlow[]): readonly string[] {
   const rows = pipelines
     .filter(({ slots }) => slots > 0)
     .map(({ name, running, slots, retrying, stored, keys, timers, oldestMs, calls, handlerMs }) => [
@@ -164,7 +180,7 @@ function formatWork(pipelines: readonly CombinedFlow[]): readonly string[] {
       String(calls),
       formatDuration(handlerMs),
     ]);
-  return rows.length === 0 ? [] : ['', formatTable(WORK_HEADS, rows)];
+  return rows.length === 0 ? [] : ['', formatTable(CALL_HEADS, rows)];
 }
 
 function formatDuration(ms: number | null): string {

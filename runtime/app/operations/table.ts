@@ -37,8 +37,9 @@ const operations = {
 
   status: read({}, (_, host) => host.status()),
 
-  statusOf: read({ pipeline }, ({ pipeline }, { pipelines }) => {
-    const all = pipelines.status().pipelines;
+  statusOf: read({ pipeline }, async ({ pipeline }, host) => {
+    if (!host.allProcesses) await host.pipelines.measureWork(pipeline);
+    const all = (host.allProcesses ? (await host.status()).pipelines : host.pipelines.status()).pipelines;
     const found = all.find(({ name }) => name === pipeline);
     if (found !== undefined) return found;
     const names = all.map(({ name }) => name).join(', ') || 'none';

@@ -8,6 +8,7 @@ import type { PipelineConfig } from '../../events/pipeline/config/pipeline-confi
 import type { PipelineStatus, TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
+import { callMsOf } from '../processes/combined-flows.ts';
 import { outlineOf, type PipelineOutline } from '../requests/process-requests.ts';
 import type { Runtime, RuntimeStatus } from '../runtime.ts';
 import type { FlowSeries } from './flow-history.ts';
@@ -30,6 +31,8 @@ export interface PipelineCard extends PipelineStatus {
   /** The topics that its configuration names as outputs, and those that it has emitted to since the start. */
   readonly outputs: readonly string[];
   readonly hasState: boolean;
+  /** The time per call, also of tasks and steps. */
+  readonly callMs: number | null;
   /** Null: unknown, or it has neither a handler nor operators. */
   readonly lag: number | null;
   /** Events handled per second in the last ten seconds; null: there is no sample. */
@@ -106,7 +109,13 @@ export async function ownCards(
     const config = host.pipelines.config.pipelines.find(({ name }) => name === flow.name);
     if (config === undefined) return []; // a reload adds or removes it
     const recent = sampler.history.series(flow.name, monotonicMs(), RECENT_SAMPLES);
-    return cardOf(host, { flow, config, recent, lag: lags.get(flow.name) ?? null, status });
+    return cardOf(host, {
+      flow: { ...flow, work: sampler.workOf(flow) },
+      config,
+      recent,
+      lag: lags.get(flow.name) ?? null,
+      status,
+    });
   });
 }
 
@@ -143,6 +152,7 @@ function cardOf({ pipelines }: Runtime, { flow, config, recent, lag, status }: C
     outputs: [...outputs].sort(),
     hasState: pipelines.hasState(name),
     lag,
+    callMs: callMsOf(flow),
     rate: rates.length === 0 ? null : rates.reduce((sum, rate) => sum + rate) / rates.length,
     letters: 0,
     findings: findingsOfPipeline({ ...flow, failure: retry?.failure ?? null, recent }, status),

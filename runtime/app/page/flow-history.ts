@@ -14,7 +14,7 @@ const MEASURES = ['handled', 'failed', 'waiting', 'callMs'] as const;
 type Measure = (typeof MEASURES)[number];
 
 /**
- * Oldest first; null where a value is unknown. `handled` and `failed` (attempts) are per second, `waiting` is the lag, and `callMs`
+ * Oldest first; null where a value is unknown. `handled` and `failed` (attempts) are per second, `waiting` is that of `work`, and `callMs`
  * the mean duration of the calls that ended since the sample before.
  */
 export type FlowSeries = { readonly [Name in Measure]: readonly (number | null)[] } & {
@@ -25,7 +25,7 @@ export type FlowSeries = { readonly [Name in Measure]: readonly (number | null)[
 export type FlowCounts = Pick<
   PipelineStatus,
   'name' | 'handled' | 'retried' | 'deadLetters' | 'skipped' | 'calls' | 'callsMs'
-> & { readonly lag: number | null; readonly tasks?: Pick<TasksStatus, 'retried' | 'failed'> };
+> & { readonly waiting: number | null; readonly tasks?: Pick<TasksStatus, 'retried' | 'failed' | 'calls' | 'callsMs'> };
 
 /** What happened between two samples. */
 interface Change {
@@ -33,7 +33,7 @@ interface Change {
   readonly failed: number;
   readonly calls: number;
   readonly callsMs: number;
-  readonly lag: number;
+  readonly waiting: number;
 }
 
 export class FlowHistory {
@@ -51,9 +51,9 @@ export class FlowHistory {
     if (last === null || elapsedMs <= last.elapsedMs) return;
     const slot = this.#count++ % SAMPLES_MAX;
     this.#timesMs[slot] = elapsedMs;
-    const write = (ring: Float32Array | undefined, { handled, failed, lag, calls, callsMs }: Change): void => {
+    const write = (ring: Float32Array | undefined, { handled, failed, waiting, calls, callsMs }: Change): void => {
       const seconds = (elapsedMs - last.elapsedMs) / 1000;
-      ring?.set([handled / seconds, failed / seconds, lag, callsMs / calls], slot * MEASURES.length);
+      ring?.set([handled / seconds, failed / seconds, waiting, callsMs / calls], slot * MEASURES.length);
     };
     for (const name of this.#rings.keys()) if (!counts.has(name)) this.#rings.delete(name);
     const changes = flows.map((flow) => {
@@ -91,16 +91,18 @@ function newRing(): Float32Array {
 
 /** Counters start again if a pipeline is removed and added between two samples. */
 function changeOf(now: FlowCounts, before: FlowCounts | undefined): Change {
-  const since = (name: Exclude<keyof FlowCounts, 'name' | 'lag' | 'tasks'>): number =>
+  const since = (name: Exclude<keyof FlowCounts, 'name' | 'waiting' | 'tasks'>): number =>
     Math.max(0, now[name] - (before?.[name] ?? 0));
-  const ofTasks = (name: 'retried' | 'failed'): number =>
+  const ofTasks = (name: keyof NonNullable<FlowCounts['tasks']>): number =>
     Math.max(0, (now.tasks?.[name] ?? 0) - (before?.tasks?.[name] ?? 0));
+  // The instant calls between steps would dilute the mean.
+  const ofCalls = ofTasks('callsMs') > since('callsMs') ? ofTasks : since;
   return {
     handled: since('handled'),
     failed: since('retried') + since('deadLetters') + since('skipped') + ofTasks('retried') + ofTasks('failed'),
-    calls: since('calls'),
-    callsMs: since('callsMs'),
-    lag: now.lag ?? Number.NaN,
+    calls: ofCalls('calls'),
+    callsMs: ofCalls('callsMs'),
+    waiting: now.waiting ?? Number.NaN,
   };
 }
 
@@ -111,6 +113,6 @@ function sumOf(changes: readonly Change[]): Change {
     failed: sum('failed'),
     calls: sum('calls'),
     callsMs: sum('callsMs'),
-    lag: sum('lag'),
+    waiting: sum('waiting'),
   };
 }

@@ -8,6 +8,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isReader } from '../../../core/events/plan/config-shape.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
+import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import type { ReadBudget } from '../../events/topics/event-count.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -18,9 +19,16 @@ const LAG_WITHIN_MS = 1500;
 /** Read from the log to tell events from other offsets in backlogs, for all pipelines together. */
 const COUNT_BYTES = 4 << 20;
 
+interface Lag {
+  readonly offsets: number;
+  /** Those without an event, such as the ends of transactions. */
+  readonly gaps: number;
+}
+
 export class FlowSampler {
   readonly history = new FlowHistory();
-  readonly #asking = new Map<string, Promise<number | null>>();
+  readonly #asking = new Map<string, Promise<Lag | null>>();
+  #gaps: ReadonlyMap<string, number> = new Map();
   readonly #closing = new AbortController();
   readonly #log: Log;
   #running: Promise<void> | null = null;
@@ -39,12 +47,12 @@ export class FlowSampler {
   async #run(host: Runtime): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
-      const lags = await this.lags(host);
+      await this.lags(host);
       const readers =
         pipelinesOf(host)
           ?.status()
           .pipelines.filter(({ slots }) => slots > 0) ?? [];
-      const flows = readers.map((flow) => ({ ...flow, lag: lags.get(flow.name) ?? null }));
+      const flows = readers.map((flow) => ({ ...flow, waiting: this.workOf(flow).waiting }));
       this.history.add(flows, monotonicMs());
       await pause(SAMPLE_MS, undefined, { signal, ref: false }).catch(() => undefined); // closed
     }
@@ -53,6 +61,7 @@ export class FlowSampler {
   /** The events that each pipeline with a handler or operators has not finished. A pipeline is missing if that is unknown. */
   async lags(host: Runtime): Promise<ReadonlyMap<string, number>> {
     const lags = new Map<string, number>();
+    const gaps = new Map<string, number>();
     const budget = { bytes: COUNT_BYTES };
     const readers = pipelinesOf(host)?.config.pipelines.filter(isReader) ?? [];
     const asked = readers.map(async ({ name, topic }) => {
@@ -60,10 +69,18 @@ export class FlowSampler {
       this.#asking.set(name, asking);
       const lag = await asking;
       this.#asking.delete(name);
-      if (lag !== null) lags.set(name, lag);
+      if (lag === null) return;
+      lags.set(name, Math.max(0, lag.offsets - lag.gaps));
+      gaps.set(name, lag.gaps);
     });
     await Promise.race([Promise.all(asked), pause(LAG_WITHIN_MS, undefined, { ref: false })]);
+    this.#gaps = gaps;
     return lags;
+  }
+
+  /** Its `work`, with a better estimate of the unread events from the last call of `lags`. */
+  workOf({ name, work }: PipelineStatus): PipelineStatus['work'] {
+    return { ...work, waiting: Math.max(0, work.waiting - (this.#gaps.get(name) ?? 0)) };
   }
 
   close(): void {
@@ -85,11 +102,15 @@ async function lagOf(
   host: Runtime,
   { name, topic }: { readonly name: string; readonly topic: string },
   budget: ReadBudget,
-): Promise<number | null> {
+): Promise<Lag | null> {
   try {
-    const lag = await host.pipelines.lag(name);
-    if (lag === null || lag === 0 || !host.isInEventLog(topic)) return lag;
-    return Math.max(0, lag - (await (await host.eventLog()).unreadGaps({ group: name, topic }, budget)));
+    const offsets = await host.pipelines.lag(name);
+    if (offsets === null) return null;
+    if (offsets === 0 || !host.isInEventLog(topic)) return { offsets, gaps: 0 };
+    return {
+      offsets,
+      gaps: await (await host.eventLog()).unreadGaps({ group: host.pipelines.storedNameOf(name), topic }, budget),
+    };
   } catch {
     return null;
   }

@@ -168,7 +168,7 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
     const detail = `it is retrying ${count(retrying, 'event')}, and has handled none lately`;
     findings.push({ ...warn('Retrying', failure === null ? detail : `${detail}: ${failure}`), tab: 'retrying' });
   }
-  if (isFree && parked === 0) findings.push(...fallingBehind(recent));
+  if (isFree && parked === 0 && !facts.tasks?.isPaused) findings.push(...fallingBehind(recent));
   return findings;
 }
 
@@ -186,7 +186,7 @@ function fallingBehind({ handled, waiting }: PipelineFacts['recent']): readonly 
   if (first == null || middle == null || last == null || first >= middle || middle >= last) return [];
   const rate = handled.reduce<number>((sum, one) => sum + (one ?? 0), 0) / handled.length;
   if (last <= rate * BEHIND_SECONDS) return [];
-  const detail = `its backlog grew by ${count(last - first, 'event')} in the last minute`;
+  const detail = `its backlog grew by ${(last - first).toLocaleString('en')} in the last minute`;
   return [warn('Falling behind', detail, 'Raise concurrency or threads, or check the handler and its limits.')];
 }
 

@@ -22,6 +22,8 @@ import { SharedErase } from './shared-erase.ts';
 import { SharedLetters } from './shared-letters.ts';
 
 const REPLY_WITHIN_MS = 3000;
+/** Keeps the metrics current while nobody asks for a status. */
+const MEASURE_EVERY_MS = 30_000;
 const PARKED_MAX = 50;
 
 type Of<Params> = Params & { readonly pipeline: string };
@@ -31,7 +33,10 @@ type ValueOf<Name extends keyof Responses> = Awaited<ReturnType<Responses[Name]>
 /** A process of another release may call these, so add parameters and never change them. */
 function responsesOf(host: Runtime, sampler: FlowSampler) {
   return {
-    report: (_: null) => reportOf(host.pipelines, host.liveConfig),
+    async report(_: null) {
+      await host.allProcesses?.measureWork();
+      return await reportOf(host.pipelines, host.liveConfig);
+    },
     cards: (_: null) => ownCards(host, sampler),
     async runningTasks({ pipeline, ...request }: Of<TaskPageRequest>) {
       const { entries } = await host.pipelines.keys.tasks(pipeline, request);
@@ -69,6 +74,9 @@ export class AllProcesses {
     const { signal } = this.#closing;
     const sampler = new FlowSampler(log);
     signal.addEventListener('abort', () => sampler.close(), { once: true });
+    // It fails only until the pipelines have started.
+    const measuring = setInterval(() => this.measureWork().catch(() => {}), MEASURE_EVERY_MS).unref();
+    signal.addEventListener('abort', () => clearInterval(measuring), { once: true });
     this.letters = new SharedLetters(host, new EventZnodes(znodes, seamsWith(log), signal));
     this.#host = host;
     this.#calls = calls;
@@ -115,6 +123,10 @@ export class AllProcesses {
     params: Parameters<Responses[Name]>[0],
   ): Promise<ValueOf<Name>[]> {
     return valuesIn(await this.ask('others', name, params).catch(() => []));
+  }
+
+  async measureWork(): Promise<void> {
+    await this.#host.pipelines.measureWork(undefined, (pipeline) => this.letters.count(pipeline));
   }
 
   async status(): Promise<readonly ProcessStatus[]> {

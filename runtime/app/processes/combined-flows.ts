@@ -1,6 +1,7 @@
 /** Combines the status of the same pipelines in several processes: adds the counts, and names the process that runs each generator. */
 
 import { describeTenant } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
+import { sumWork } from '../../../core/events/scheduling/work.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
 
@@ -13,7 +14,7 @@ const COUNTS = [
 
 /** A pipeline in all processes. */
 export interface CombinedFlow
-  extends Pick<PipelineStatus, 'name' | 'topic' | 'oldestMs' | 'handlerMs' | (typeof COUNTS)[number]> {
+  extends Pick<PipelineStatus, 'name' | 'topic' | 'work' | 'oldestMs' | 'handlerMs' | (typeof COUNTS)[number]> {
   /** Several states if the processes differ. */
   readonly state: string;
   readonly generator: string;
@@ -32,8 +33,9 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
       ...sumCounts(same),
       name,
       topic: same[0]?.topic ?? '',
+      work: sumWork(same.map(({ work }) => work)),
       oldestMs: largest(same.map(({ oldestMs }) => oldestMs)),
-      handlerMs: largest(same.map(({ handlerMs }) => handlerMs)),
+      handlerMs: largest(same.map(callMsOf)),
       state: unique(same.map(({ state }) => state)),
       generator:
         unique(generators.map(({ generator, process }) => `${generator} in ${process}`)) || (same[0]?.generator ?? ''),
@@ -46,6 +48,17 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
       ],
     };
   });
+}
+
+/** The status with the `work` of all processes that have responded. */
+export function withAllWork(own: PipelineStatus, processes: readonly ProcessStatus[]): PipelineStatus {
+  const same = processes.flatMap(({ report }) => report?.pipelines.find(({ name }) => name === own.name) ?? []);
+  return same.length === 0 ? own : { ...own, work: sumWork(same.map(({ work }) => work)) };
+}
+
+/** The time per call of its events or its tasks, whichever is longer. The instant calls between steps would dilute a common mean. */
+export function callMsOf({ handlerMs, tasks }: PipelineStatus): number | null {
+  return largest([handlerMs, tasks?.callMs ?? null]);
 }
 
 export function sumCounts(flows: readonly PipelineStatus[]): Pick<PipelineStatus, (typeof COUNTS)[number]> {

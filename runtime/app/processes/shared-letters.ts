@@ -29,6 +29,8 @@ interface Reading {
   next: Promise<readonly DeadLetter[]> | null;
   end: FollowPosition | null;
   found: readonly Found[];
+  /** Open ones that `found` has no room for, and the offsets with which they were counted. */
+  older: { readonly count: number; readonly positions: string };
 }
 
 export class SharedLetters {
@@ -47,13 +49,25 @@ export class SharedLetters {
     if (pipeline === undefined)
       return (await Promise.all(pipelines.config.pipelines.map(({ name }) => this.list(name)))).flat();
     const storedName = pipelines.storedNameOf(pipeline);
-    const reading = this.#readings.get(storedName) ?? { queue: new SerialQueue(), next: null, end: null, found: [] };
+    const reading = this.#readings.get(storedName) ?? {
+      queue: new SerialQueue(),
+      next: null,
+      end: null,
+      found: [],
+      older: { count: 0, positions: '' },
+    };
     this.#readings.set(storedName, reading);
     reading.next ??= reading.queue.run(() => {
       reading.next = null;
       return this.#read(pipeline, reading);
     });
     return await reading.next;
+  }
+
+  /** How many are open, also beyond those of `list`. */
+  async count(pipeline: string): Promise<number> {
+    const { length } = await this.list(pipeline);
+    return length + (this.#readings.get(this.#host.pipelines.storedNameOf(pipeline))?.older.count ?? 0);
   }
 
   async #read(pipeline: string, reading: Reading): Promise<readonly DeadLetter[]> {
@@ -68,9 +82,11 @@ export class SharedLetters {
       const { offset: next = 0, ahead = [] } = positions[partition] ?? {};
       return offset >= next && !ahead.some(([first, after]) => offset >= first && offset < after);
     };
-    // A full list that loses some has room for older ones.
+    // After a redrive, it is unknown which of the older ones are left.
     const isValid =
-      reading.end?.topicId === end.topicId && (reading.found.length < DEAD_LETTERS_MAX || reading.found.every(isOpen));
+      reading.end?.topicId === end.topicId &&
+      (reading.older.count === 0 || reading.older.positions === JSON.stringify(positions));
+    let older = isValid ? reading.older.count : 0;
     const from = positions.map(({ offset }, at) => Math.max(offset, (isValid && reading.end?.offsets[at]) || 0));
     let found = isValid ? reading.found.filter(isOpen) : [];
     for await (const deliveries of readBetween(external, from, end)) {
@@ -79,9 +95,11 @@ export class SharedLetters {
         if (letter !== null && [pipeline, ...formerNames].includes(letter.pipeline))
           found.push({ partition, offset, letter });
       }
+      older += Math.max(0, found.length - DEAD_LETTERS_MAX);
       found = found.sort((a, b) => Date.parse(a.letter.time) - Date.parse(b.letter.time)).slice(-DEAD_LETTERS_MAX);
     }
     [reading.end, reading.found] = [end, found];
+    reading.older = { count: older, positions: JSON.stringify(positions) };
     return found.map(({ letter }) => letter);
   }
 

@@ -27,6 +27,7 @@ import type { SetStateOptions } from '../../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import { type CheckedConfig, checkPipelines } from './config/check-pipelines.ts';
@@ -62,6 +63,9 @@ export interface ReleaseOptions extends ParkedSelection {
   /** Default `retry`. */
   readonly by?: ReleaseMode;
 }
+
+/** A status must not wait long for a broker that is away, or a store that is rebuilt. Programs act on that of one pipeline. */
+const MEASURE_MS = { all: 1000, one: 5000 };
 
 type ObserveFeed = typeof import('./topics/observe.ts').observeFeed;
 
@@ -166,6 +170,25 @@ export class Pipelines {
       }),
       topics: services.topics.all().map(topicStatusOf),
     };
+  }
+
+  /**
+   * @internal Makes `work` current for the next `status`, as far as that is possible within a moment. Never rejects.
+   * @param countLetters  for shared pipelines, whose dead letters are not all in this process
+   */
+  async measureWork(only?: string, countLetters?: (pipeline: string) => Promise<number>): Promise<void> {
+    const late = new AbortController();
+    const timer = setTimeout(() => late.abort(), MEASURE_MS[only === undefined ? 'all' : 'one']);
+    const measured = this.#running
+      .all()
+      .filter(({ name }) => (only ?? name) === name)
+      .map(async (pipeline) => {
+        const { name, letters, stages } = pipeline;
+        await stages.sink?.sink.work.measure(late.signal);
+        if (countLetters && pipeline.countsLetters) letters.open = await countLetters(name);
+      });
+    await raceAbort(Promise.allSettled([...measured, this.untilRecalled()]), late.signal).catch(() => {}); // `stall` says why
+    clearTimeout(timer);
   }
 
   /** The health of the plugins that report it. Never rejects. */

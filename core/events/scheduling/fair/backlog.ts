@@ -98,6 +98,14 @@ export class Backlog {
     return Math.min(...firsts.map(stampAt)) / STAMPS_PER_MS;
   }
 
+  /** When the oldest event that is not taken arrived, in wall time. Infinity if it has none. */
+  get sinceMs(): number {
+    const firsts = this.#homes().flatMap((home) =>
+      this.#read((index) => this.#merge(index, [home], () => index.placesIn(home), 1)),
+    );
+    return Math.min(...firsts.map(({ stored }) => stored.rank?.stamp ?? Infinity)) / STAMPS_PER_MS;
+  }
+
   /** Null if it is taken or gone. */
   eventAt(entry: LaneEntry): WaitingEvent | null {
     return this.#read((index) => this.#eventAt(index, placeAt(entry)));

@@ -161,13 +161,13 @@ function Pill({ icon, label, note }: { icon: 'generator' | 'topics'; label: stri
 }
 
 function handlerNode(pipeline: PipelineCard): Node {
-  const { name, outline, rate, lag } = pipeline;
+  const { name, outline, rate, work } = pipeline;
   const content = (
     <>
       <b>{name}</b> <HealthBadge pipeline={pipeline} />{' '}
       <small>{[...outline.operators, outline.handler ?? []].flat().map(shortName).join(' → ')}</small>{' '}
       <span class="flow">
-        {rateText(rate)}/s · {lag?.toLocaleString() ?? '–'} waiting
+        {rateText(rate)}/s · {work.waiting.toLocaleString()} waiting
       </span>
     </>
   );

@@ -47,10 +47,10 @@ export function summaryOf(dashboard: Dashboard): Verdict & { readonly headline: 
 }
 
 export function verdictOf(pipeline: PipelineCard): Verdict {
-  const { findings, rate, inFlight, lag, generator, tasks } = pipeline;
+  const { findings, rate, inFlight, work, generator } = pipeline;
   const [worst] = findings;
   if (worst !== undefined) return { tone: worst.level, label: worst.label };
-  const isBusy = isReader(pipeline) ? rate || inFlight || lag || tasks?.running : generator === 'running';
+  const isBusy = isReader(pipeline) ? rate || inFlight || work.waiting || work.running : generator === 'running';
   return isBusy ? { tone: 'good', label: 'Running' } : { tone: 'quiet', label: 'Idle' };
 }
 

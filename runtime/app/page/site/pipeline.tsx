@@ -34,13 +34,13 @@ export function PipelineView({
   }
   const { name, state } = pipeline;
   const findings = [...dashboard.findings, ...pipeline.findings];
-  const toggle = () =>
-    ask(state === 'running' ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
+  const isRunning = state === 'running' && !pipeline.tasks?.isPaused;
+  const toggle = () => ask(isRunning ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
   return (
     <>
       <Heading title={name} parent={PARENT} badge={<HealthBadge pipeline={pipeline} />}>
         {pipeline.hasState && <RunsLink pipeline={name} />}
-        <Action act={toggle}>{state === 'running' ? 'Pause' : 'Resume'}</Action>
+        <Action act={toggle}>{isRunning ? 'Pause' : 'Resume'}</Action>
       </Heading>
       <Steps pipeline={pipeline} />
       {findings.length > 0 && (
@@ -60,8 +60,8 @@ function RunsLink({ pipeline }: { readonly pipeline: string }): JSX.Element | nu
   return answer?.includes(pipeline) ? <a href={linkTo('runs', { pipeline })}>Show runs</a> : null;
 }
 
-export function lettersText({ letters }: PipelineCard, others = 0): string {
-  return `${(letters + others).toLocaleString()}${letters >= LETTERS_MAX ? '+' : ''}`;
+function lettersText({ letters }: PipelineCard): string {
+  return `${letters.toLocaleString()}${letters >= LETTERS_MAX ? '+' : ''}`;
 }
 
 function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: PipelineCard }): JSX.Element {
@@ -87,14 +87,12 @@ function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: Pipeline
 type Tile = readonly [name: string, value: string, note: string];
 
 function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
-  const { outline, generated, dropped, skipped, expired, cancelled, duplicates, discarded = {}, tasks } = pipeline;
+  const { outline, generated, dropped, skipped, expired, cancelled, duplicates, discarded = {} } = pipeline;
   const lost = Object.entries({ dropped, skipped, expired, cancelled, duplicates, ...discarded }).filter(
     ([, count]) => count > 0,
   );
   const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline) : [];
   if (outline.generator !== null) tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
-  if (tasks !== undefined)
-    tiles.push(['Tasks running', tasks.running.toLocaleString(), `${tasks.waiting.toLocaleString()} waiting`]);
   if (lost.length > 0) {
     const causes = lost.map(([cause, count]) => `${count.toLocaleString()} ${cause}`).join(', ');
     tiles.push(['Discarded', lost.reduce((sum, [, count]) => sum + count, 0).toLocaleString(), causes]);
@@ -114,15 +112,16 @@ function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
 }
 
 function handlerTiles(pipeline: PipelineCard): Tile[] {
-  const { handled, rate, lag, oldestMs, running, slots, tasks, deadLetters, skipped, handlerMs, calls } = pipeline;
+  const { handled, rate, work, slots, tasks, deadLetters, skipped, callMs, handlerMs, calls } = pipeline;
+  const oldest = work.oldestWaitingMs === null ? '' : `oldest ${durationText(work.oldestWaitingMs)}, `;
   const retried = pipeline.retried + (tasks?.retried ?? 0);
   const failed = retried + deadLetters + skipped + (tasks?.failed ?? 0);
   return [
     ['Handled', handled.toLocaleString(), `${rateText(rate)} per second`],
-    ['Waiting', lag?.toLocaleString() ?? '–', oldestMs === null ? 'events' : `oldest ${durationText(oldestMs)}`],
-    ['Running', running.toLocaleString(), `of ${countText(slots, 'slot')}`],
+    ['Waiting', work.waiting.toLocaleString(), `${oldest}${work.delayed.toLocaleString()} delayed`],
+    ['Running', work.running.toLocaleString(), `of ${countText(slots, 'slot')}`],
     ['Failed attempts', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
-    ['Per call', durationText(handlerMs), countText(calls, 'call')],
+    ['Per call', durationText(callMs), countText(callMs === handlerMs ? calls : (tasks?.calls ?? 0), 'call')],
   ];
 }
 

@@ -7,7 +7,7 @@ import { HistoryCharts } from './chart.js';
 import { Graph } from './graph.js';
 import { Findings, HealthBadge, isReader, rankOf, summaryOf, workingPipelines } from './health.js';
 import { Icon } from './icons.js';
-import { lettersText, PipelineView } from './pipeline.js';
+import { PipelineView } from './pipeline.js';
 import { linkTo, type ViewProps } from './route.js';
 import { Badge, Count, countText, durationText, Field, Heading, Loading, rateText, Table } from './widgets.js';
 
@@ -55,7 +55,7 @@ function Summary({
   const figures = [
     working === 0 ? 'Add a pipeline with a handler to your configuration' : countText(working, 'pipeline'),
     pipelines.some(({ rate }) => rate !== null) && `${rateText(sum(({ rate }) => rate))} events per second`,
-    pipelines.some(isReader) && `${sum(({ lag }) => lag).toLocaleString()} waiting`,
+    pipelines.some(isReader) && `${sum(({ work }) => work.waiting).toLocaleString()} waiting`,
     replicas !== null && `${replicas.serving} of ${replicas.total} replicas serving`,
     processes > 1 && `${processes} processes; the charts show this one`,
   ];
@@ -111,8 +111,8 @@ function PipelineTable({ pipelines }: { readonly pipelines: readonly PipelineCar
           'Per second',
           'Handled',
           'Waiting',
+          'Longest wait',
           'Running',
-          'Retrying',
           'Delayed',
           'Failed',
           'Per call',
@@ -126,16 +126,16 @@ function PipelineTable({ pipelines }: { readonly pipelines: readonly PipelineCar
           <HealthBadge key="health" pipeline={one} />,
           rateText(one.rate),
           <Count key="handled" value={one.handled} />,
-          <Count key="waiting" value={one.lag} />,
+          <Count key="waiting" value={one.work.waiting} />,
+          durationText(one.work.oldestWaitingMs),
           <>
-            <Count value={one.running} /> <span class="quiet">of {one.slots.toLocaleString()}</span>
+            <Count value={one.work.running} /> <span class="quiet">of {one.slots.toLocaleString()}</span>
           </>,
-          <Count key="retrying" value={one.retrying} tone="warning" />,
-          <Count key="delayed" value={one.delayed} />,
-          <span key="failed" class={one.letters > 0 || one.failedKeys ? 'problem' : 'quiet'}>
-            {lettersText(one, one.failedKeys)}
+          <Count key="delayed" value={one.work.delayed} />,
+          <span key="failed" class={one.work.failed > 0 ? 'problem' : 'quiet'}>
+            {one.work.failed.toLocaleString()}
           </span>,
-          durationText(one.handlerMs),
+          durationText(one.callMs),
         ])}
       />
       {found.length > ROWS_MAX && (

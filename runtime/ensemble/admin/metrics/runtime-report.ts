@@ -47,7 +47,12 @@ export interface RuntimeReport {
     readonly timers: number;
     readonly problemKeys?: number;
     readonly failedKeys?: number;
-    readonly tasks?: Readonly<Record<'running' | 'waiting' | 'failed', number>>;
+    readonly tasks?: Readonly<
+      Record<'running' | 'waiting' | 'failed', number> & Partial<Record<'calls' | 'callsMs', number>>
+    >;
+    readonly work: Readonly<Record<'waiting' | 'delayed' | 'running' | 'failed', number>> & {
+      readonly oldestWaitingMs: number | null;
+    };
     readonly storeBytes: number;
     readonly oldestMs: number | null;
     readonly calls: number;

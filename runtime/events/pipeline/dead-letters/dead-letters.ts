@@ -41,6 +41,10 @@ interface DeadLettersOptions {
 export type LettersTopic = Topic | OwnTopic | null;
 
 export class DeadLetters {
+  /** How many are neither redriven nor discarded, also beyond those in memory. */
+  open = 0;
+  /** During a `recount`: the identities of the new ones. */
+  #added: Set<string> | null = null;
   #place: LettersTopic;
   readonly #options: DeadLettersOptions;
   readonly #log: CauseLog;
@@ -150,6 +154,8 @@ export class DeadLetters {
   /** Keeps a dead letter, calls the hook, and logs it. */
   add(letter: DeadLetter): void {
     this.#count += 1;
+    this.open = this.#isStored ? this.open + 1 : Math.min(DEAD_LETTERS_MAX, this.open + 1);
+    this.#added?.add(identityOf(letter));
     this.#letters.push(letter);
     // Trimmed only now and then, so that many dead letters do not move the whole list each time.
     if (this.#letters.length >= 2 * DEAD_LETTERS_MAX) this.#letters = this.#letters.slice(-DEAD_LETTERS_MAX);
@@ -165,6 +171,7 @@ export class DeadLetters {
   /** Forgets the dead letters of these keys. */
   erase(keys: KeyMatcher): void {
     this.#letters = this.#letters.filter(({ event }) => !keys.has(propertiesOf(event).partitionkey));
+    if (!this.#isStored) this.open = this.list().length;
   }
 
   /** Removes dead letters that were redriven. They may be copies from the topic. */
@@ -173,6 +180,30 @@ export class DeadLetters {
     const isGone = (letter: DeadLetter): boolean =>
       letters.has(letter) || (copied.size > 0 && copied.has(identityOf(letter)));
     this.#letters = this.#letters.filter((letter) => !isGone(letter));
+    this.open = this.#isStored ? Math.max(0, this.open - letters.size) : this.list().length;
+  }
+
+  /** Corrects `open` by a pass over the topic, during which more letters may come. Call `see` for each one that it finds. */
+  recount() {
+    const added = new Set<string>();
+    let found = 0;
+    this.#added = added;
+    return {
+      see: (letter: DeadLetter): void => {
+        found += Number(added.size === 0 || !added.has(identityOf(letter)));
+      },
+      /** @param pass  null if it has failed. `unreadMax` may include offsets without a letter */
+      end: (pass: { readonly removed: number; readonly unreadMax: number } | null): void => {
+        this.#added = null;
+        if (pass === null) return;
+        const least = found + added.size - pass.removed;
+        this.open = Math.max(least, Math.min(this.open, least + pass.unreadMax));
+      },
+    };
+  }
+
+  get #isStored(): boolean {
+    return this.topic?.canPrepare === true;
   }
 }
 

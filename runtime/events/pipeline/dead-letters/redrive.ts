@@ -111,6 +111,7 @@ class Redrive {
   readonly #bucket: TokenBucket | null;
   readonly #shown: DeadLetter[] = [];
   readonly #shownMax: number;
+  #recount: ReturnType<DeadLetters['recount']> | null = null;
   readonly #counts = { examined: 0, matched: 0, redriven: 0, unfit: 0 };
 
   constructor(options: RedriveOptions, parts: RedriveParts) {
@@ -133,6 +134,7 @@ class Redrive {
       if ((await this.#within(JOIN_MS, subscription.joined())) === null) {
         throw new Error(`could not join the group that reads topic ${topic.name} within ${JOIN_MS} ms: try again`);
       }
+      this.#recount = this.#parts.letters.recount();
       const total = await subscription.lag();
       if (total === null) throw new Error(`topic ${topic.name} cannot report how many dead letters it holds`);
       while (this.#counts.examined < total && !this.#isFull && (await this.#hasMore(subscription))) {
@@ -143,8 +145,11 @@ class Redrive {
         if (deliveries === null) break;
         await this.#send(this.#choose(deliveries.map(foundIn)), { subscription, writer });
       }
+      const { examined, redriven: removed } = this.#counts;
+      this.#recount.end({ removed, unreadMax: Math.max(0, ((await subscription.lag()) ?? 0) - (examined - removed)) });
       return this.#report('topic');
     } finally {
+      this.#recount?.end(null);
       writer.close();
       await subscription.close();
     }
@@ -189,7 +194,9 @@ class Redrive {
     for (const one of found) {
       if (this.#isFull) break;
       this.#counts.examined += 1;
-      if (one === null || !names.includes(one.letter.pipeline) || !matches(filter, one.letter)) continue;
+      if (one === null || !names.includes(one.letter.pipeline)) continue;
+      this.#recount?.see(one.letter);
+      if (!matches(filter, one.letter)) continue;
       if (this.#parts.erased?.has(one.delivery?.key ?? null) === false) continue;
       if (this.#parts.ids?.has(propertiesOf(one.letter.event).id) === false) continue;
       if (this.#parts.replyIds?.has(one.letter.replyId) === false) continue;

@@ -108,7 +108,7 @@ export class StoreFeed {
   get counts(): Required<Omit<PartitionCounts, 'tasks' | 'backlog'>> {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;
-    const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0, failed: 0 };
+    const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0, failed: 0, delayedKeys: 0 };
     for (const home of isShared ? this.#homes() : Object.keys(partitions).map(Number)) {
       const { keys = 0, timers = 0, delayed = 0, bytes = 0, problems = 0, failed = 0 } = partitions[home] ?? {};
       sum.keys += keys;
@@ -117,9 +117,22 @@ export class StoreFeed {
       sum.bytes += bytes;
       sum.problems += problems;
       sum.failed += failed;
+      sum.delayedKeys += partitions[home]?.delayedKeys ?? 0;
     }
     sum.delayed = Math.max(0, sum.delayed - this.#sweep.delayedCount);
     return sum;
+  }
+
+  /** `counts.delayed` without those that are due and wait for room. It cannot tell them apart if there are many of both. */
+  delayedAfter(wallMs: number): number {
+    const { delayed } = this.counts;
+    if (this.#cursors.delayed.nextMs > wallMs) return delayed;
+    let later = 0;
+    for (const home of this.#homes()) {
+      later += this.#read((records) => records.countDelayedAfter(home, wallMs, TAKE_MAX - later));
+      if (later === TAKE_MAX) return delayed;
+    }
+    return Math.min(delayed, later);
   }
 
   /** Whether delayed events are due, and about to be taken. New deliveries would overtake them. */

@@ -9,6 +9,7 @@
  */
 
 import type { ParkedSelection } from '../../../../core/events/scheduling/scheduler.ts';
+import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { ReleaseMode } from '../executor/executor.ts';
@@ -64,6 +65,7 @@ const NO_COUNTS = {
 type Counts = Readonly<typeof NO_COUNTS>;
 
 const NO_SINK: SinkStatus = Object.freeze({
+  work: NO_WORK,
   inFlight: 0,
   slots: 0,
   running: 0,
@@ -99,6 +101,8 @@ export class Pipeline {
   #state: FlowState = 'running';
   /** Counts of stages that were replaced. */
   #past: Counts = NO_COUNTS;
+  /** Stands in while a reload replaces the sink. */
+  #lastWork = NO_WORK;
 
   constructor({ name, topic, letters, log }: PipelineParts) {
     this.name = name;
@@ -131,6 +135,7 @@ export class Pipeline {
   take({ source, sink }: Stages, topic = this.#topic): void {
     this.#stages = { source: source ?? this.#stages.source, sink: sink ?? this.#stages.sink };
     this.intake = this.#sink?.intake ?? null;
+    this.#lastWork = NO_WORK;
     this.#topic = topic;
   }
 
@@ -191,6 +196,7 @@ export class Pipeline {
       if (this.#state !== 'paused') sink.resume();
       return false;
     }
+    this.#lastWork = sink.work.read();
     await sink.handOver();
     this.#past = sum(this.#past, sinkCounts(sink));
     this.#started.delete(sink);
@@ -357,6 +363,12 @@ export class Pipeline {
     return (await this.#sink?.lag()) ?? null;
   }
 
+  /** Of the processes that share a topic of dead letters, one counts them, so that their counts add up. */
+  get countsLetters(): boolean {
+    const { intake, topic } = this;
+    return !intake?.store.isShared || topic.propagator.external === undefined || intake.partitionOf(0) !== null;
+  }
+
   status(): PipelineStatus {
     const condition = this.#source?.condition ?? { generator: 'no generator', generatorProblem: null };
     const sink = this.#sink?.status() ?? NO_SINK;
@@ -375,6 +387,10 @@ export class Pipeline {
       waiting: this.#source?.waiting ?? 0,
       deadLetters: this.letters.count,
       ...sink,
+      work: sumWork([
+        this.#sink === null ? this.#lastWork : sink.work,
+        { failed: this.countsLetters ? this.letters.open : 0 },
+      ]),
       stall: sink.stall ?? (condition.generator === 'failed' ? failed : held),
       ...this.#counts(),
     };

@@ -17,9 +17,12 @@ import { logsFor, writerOf } from '../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../lifecycle/pipeline.ts';
 import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
+import type { Topic } from '../topics/topic.ts';
 import type { EraseRole, LocalTopics } from './erase.ts';
 
 const HOLD_POLL_MS = 20;
+/** A start counts up to this many dead letters of a pipeline. Each later pass over them corrects the count. */
+const COUNTED_MAX = 100_000;
 
 export interface MaintenanceOptions {
   /** Default: `erase` is not available. */
@@ -112,12 +115,20 @@ export class Maintenance {
     );
   }
 
-  /** Brings the dead letters that earlier runs left in the pipeline's own topic back into memory. */
+  /** Brings the dead letters that earlier runs left in the pipeline's own topic back into memory, and counts those of any topic. */
   async #recall({ name, letters }: Pipeline): Promise<void> {
     try {
-      if (letters.place === letters.topic || (await letters.find()) === null) return;
-      const limit = DEAD_LETTERS_MAX;
-      letters.recall((await this.#redrive({ pipeline: name, dryRun: true, limit, shownMax: limit })).letters);
+      const isOwn = letters.place !== letters.topic;
+      const topic = await letters.find();
+      // Reading creates a group, which an empty topic does not need.
+      if (topic === null || (!isOwn && !(await hasEvents(topic)))) return;
+      const found = await this.#redrive({
+        pipeline: name,
+        dryRun: true,
+        limit: COUNTED_MAX,
+        shownMax: DEAD_LETTERS_MAX,
+      });
+      if (isOwn) letters.recall(found.letters);
     } catch (error) {
       if (!this.#running.services.closing.aborted)
         this.#running.services.seams.log.warn(`${name}: its earlier dead letters cannot be read: ${String(error)}`);
@@ -225,4 +236,9 @@ export class Maintenance {
       for (const checked of this.#running.checked.pipelines) await this.#lifecycle.startSource(checked, services);
     });
   }
+}
+
+async function hasEvents({ canPrepare, propagator }: Topic): Promise<boolean> {
+  if (!canPrepare || !propagator.hasWrittenEnds) return false;
+  return [...(await propagator.writtenEnds()).values()].some((end) => end > 0);
 }

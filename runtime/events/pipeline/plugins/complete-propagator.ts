@@ -19,6 +19,7 @@ export function completePropagator(given: Propagator) {
     diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,
     canScan: given.scan !== undefined,
+    hasWrittenEnds: given.writtenEnds !== undefined,
     hasCursor: given.cursor !== undefined,
     hasPartitionCount: given.partitionCount !== undefined,
     /** A reload can change it. */

@@ -129,6 +129,7 @@ export class PipelineReplacement {
     const { pipeline, successor } = this;
     if (successor !== pipeline) {
       successor.letters.recall(pipeline.letters.list());
+      successor.letters.open = pipeline.letters.open;
       if (pipeline.status().state === 'paused') successor.pause();
     }
     if (this.#topic !== null) successor.take(this.#created, this.#topic);

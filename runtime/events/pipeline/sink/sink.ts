@@ -57,6 +57,7 @@ import { waitingTenants } from '../tenants/tenant-status.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
 import { FlowMonitor } from './flow-monitor.ts';
+import { WorkMeter } from './work-meter.ts';
 
 /** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
 const ALARM_MAX_MS = 60_000;
@@ -102,6 +103,7 @@ export class Sink implements IntakeReader {
   readonly tasks: Tasks | null;
   readonly requests: TaskRequests | null;
   readonly replies: StoredReplies;
+  readonly work: WorkMeter;
   isPaused = false;
   #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -194,6 +196,7 @@ export class Sink implements IntakeReader {
       signal,
       onChange,
     });
+    this.work = new WorkMeter({ sink: this, runner, clock: seams.clock });
     runner.listen((outcomes) => {
       if (signal.aborted) return;
       const { outage } = this.#executor;
@@ -297,6 +300,7 @@ export class Sink implements IntakeReader {
     const [tenants, oldestMs] = [this.#tenants(), this.#scheduler.oldestMs(seams.clock.elapsedMs())];
     const readAheadProblem = fair !== null && index.wanted > 0 ? this.#committer.index.problem : null;
     return {
+      work: this.work.read(),
       inFlight: this.inFlight,
       slots,
       running,

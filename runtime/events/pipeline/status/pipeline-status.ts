@@ -3,6 +3,7 @@
 import type { TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { ParkedKey } from '../../../../core/events/scheduling/scheduler.ts';
 import type { LateTimers, Stall } from '../../../../core/events/scheduling/stall.ts';
+import type { WorkStatus } from '../../../../core/events/scheduling/work.ts';
 import type { GeneratorState } from '../../../ensemble/admin/metrics/runtime-report.ts';
 
 /**
@@ -30,10 +31,16 @@ export interface TasksStatus {
   /** Since the handler was loaded: attempts that were retried, and tasks that have failed for good. */
   readonly retried: number;
   readonly failed: number;
+  /** Finished attempts, their total duration, and the mean duration of recent ones. Absent before the first. */
+  readonly calls?: number;
+  readonly callsMs?: number;
+  readonly callMs?: number;
 }
 
 /** A pipeline's current workload. */
 export interface SinkStatus {
+  /** In `statusOf` and a runtime's `status`, this covers all processes that share the pipeline. The other counts are of one. */
+  readonly work: WorkStatus;
   /** Events in flight, excluding parked and delayed ones. */
   readonly inFlight: number;
   /**

@@ -31,6 +31,9 @@ import type { SentTasks } from '../handler/sent-tasks.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
 
+/** About so many recent calls make the mean duration. */
+const MEAN_CALLS = 16;
+
 /** `interrupted`: by a stop or a reload. `revoked`: its partition has moved, or its key is erased. */
 type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
 
@@ -38,6 +41,7 @@ interface Attempt {
   readonly callId: number;
   readonly task: StoredTask;
   readonly startedMs: number;
+  readonly startedElapsedMs: number;
   isRunning: boolean;
   abortedBy: AbortCause | null;
   /** Lets the suspects of other pipelines run. */
@@ -61,6 +65,8 @@ interface TaskAttemptsOptions {
 
 export class TaskAttempts {
   readonly counts = { retried: 0, failed: 0 };
+  /** Null until a call has ended. */
+  times: { readonly calls: number; readonly callsMs: number; readonly callMs: number } | null = null;
   /** Whether a suspect runs, or waits to run alone. */
   hasSuspect = false;
   /** Whether the next task waits for room in its `CrashGroup`. */
@@ -146,6 +152,7 @@ export class TaskAttempts {
       callId: ++this.#lastCallId,
       task,
       startedMs: wallMs,
+      startedElapsedMs: elapsedMs,
       isRunning: false,
       abortedBy: null,
       release: solo?.release,
@@ -243,11 +250,21 @@ export class TaskAttempts {
     this.#unsent.delete(attempt);
     if (task.crashes) this.#group.leave(task);
     queue.onEnded(task);
+    if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
     if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
     else if (abortedBy !== null) onFree(task);
     else this.conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
     if (attempt.release !== undefined) this.#releaseSoloRun(task, attempt.release);
+  }
+
+  #countCall(ms: number): void {
+    const { calls = 0, callsMs = 0, callMs = 0 } = this.times ?? {};
+    this.times = {
+      calls: calls + 1,
+      callsMs: callsMs + ms,
+      callMs: callMs + (ms - callMs) / Math.min(calls + 1, MEAN_CALLS),
+    };
   }
 
   /** Only after its end is committed: another suspect may end the process at once. */

@@ -20,6 +20,7 @@ export function taskCountsOf(intake: Pick<TaskIntake, 'store' | 'partitionOf'>):
   for (const [home, { tasks }] of Object.entries(intake.store.mirror.counts.partitions)) {
     if (tasks === undefined || intake.partitionOf(Number(home)) === null) continue;
     for (const name of ['open', 'ended', 'dead'] as const) sum[name] += tasks[name];
+    if (tasks.delayed) sum.delayed = (sum.delayed ?? 0) + tasks.delayed;
     if (tasks.requests?.length) sum.requests = [...(sum.requests ?? []), ...tasks.requests];
   }
   return sum;
@@ -44,6 +45,7 @@ export function taskStatusOf(
       waiting,
       ended: ended + outcomes.held,
       ...attempts.counts,
+      ...attempts.times,
       reason,
       ...(tasks.isPaused && { isPaused: true }),
       ...(attempts.lastRetry && { lastRetry: attempts.lastRetry }),

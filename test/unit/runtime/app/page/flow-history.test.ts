@@ -10,7 +10,7 @@ import { assert, suite } from '../../../../support/suite.ts';
 const history = suite('page/flow-history');
 
 function flow(name: string, counts: Partial<FlowCounts> = {}): FlowCounts {
-  return { name, handled: 0, retried: 0, deadLetters: 0, skipped: 0, calls: 0, callsMs: 0, lag: 0, ...counts };
+  return { name, handled: 0, retried: 0, deadLetters: 0, skipped: 0, calls: 0, callsMs: 0, waiting: 0, ...counts };
 }
 
 history('a sample has the rates and the mean duration since the one before', () => {
@@ -18,8 +18,8 @@ history('a sample has the rates and the mean duration since the one before', () 
   flows.add([flow('a', { handled: 100 }), flow('b')], 0);
   flows.add(
     [
-      flow('a', { handled: 150, retried: 4, deadLetters: 1, calls: 10, callsMs: 25, lag: 7 }),
-      flow('b', { handled: 5, lag: null }),
+      flow('a', { handled: 150, retried: 4, deadLetters: 1, calls: 10, callsMs: 25, waiting: 7 }),
+      flow('b', { handled: 5, waiting: null }),
     ],
     5000,
   );
@@ -37,7 +37,7 @@ history('failed attempts include those of tasks', () => {
 
 history('it keeps one hour, oldest first', () => {
   const flows = new FlowHistory();
-  for (let at = 0; at <= 2000; at += 1) flows.add([flow('a', { lag: at })], at * SAMPLE_MS);
+  for (let at = 0; at <= 2000; at += 1) flows.add([flow('a', { waiting: at })], at * SAMPLE_MS);
   const { agesMs, waiting } = flows.series('a', 2000 * SAMPLE_MS);
   assert.equal([agesMs.length, agesMs[0], agesMs.at(-1)], [SAMPLES_MAX, 3_600_000 - SAMPLE_MS, 0]);
   assert.equal([waiting[0], waiting.at(-1)], [2001 - SAMPLES_MAX, 2000]);
@@ -45,7 +45,7 @@ history('it keeps one hour, oldest first', () => {
 
 history('pipelines beyond the bound count in the total, and get the room of removed ones', () => {
   const flows = new FlowHistory();
-  const all = Array.from({ length: PIPELINES_MAX + 1 }, (_, at) => flow(`p${at}`, { lag: 1 }));
+  const all = Array.from({ length: PIPELINES_MAX + 1 }, (_, at) => flow(`p${at}`, { waiting: 1 }));
   flows.add(all, 0);
   flows.add(all, 5000);
   assert.equal(flows.series(null, 5000).waiting, [PIPELINES_MAX + 1]);

@@ -23,6 +23,7 @@ const ORDERS: PipelineStatus = {
   keys: 0,
   timers: 0,
   storeBytes: 0,
+  work: { waiting: 2, delayed: 0, running: 1, failed: 0, oldestWaitingMs: 5 },
   oldestMs: null,
   handlerMs: null,
   lateTimers: null,
