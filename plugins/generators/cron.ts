@@ -30,7 +30,6 @@ import {
   text,
   timeZone,
 } from 'threadkeeper/plugin';
-import { tickKey } from './tick-key.ts';
 
 /** The longest single wait, so that a clock that was set is noticed, and because timers of Node.js end at 2^31 ms. */
 const WAIT_MS_MAX = 60_000;
@@ -62,7 +61,7 @@ export default defineGenerator({
   name: 'cron',
   options,
   generate(
-    { schedule, timezone, type, data, count, catchUp, ...keys },
+    { schedule, timezone, type, data, count, catchUp, key, keyPerTick },
     { clock, log, signal, checkpoint, standbySince },
   ) {
     const calendar = new Calendar(new Cron(schedule, { timezone, paused: true }), clock);
@@ -98,7 +97,13 @@ export default defineGenerator({
         calendar.fired(due);
         const lastMs = due.getTime();
         const time = due.toISOString();
-        const event = { type, time, ...tickKey(keys, time), ...(data === null ? {} : { data }) };
+        const partitionkey = keyPerTick ? [key ?? [], time].flat().join('/') : key;
+        const event = {
+          type,
+          time,
+          ...(partitionkey === null ? {} : { partitionkey }),
+          ...(data === null ? {} : { data }),
+        };
         yield hasCheckpoints ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
         from = readClocks(clock);
         const isOwed = (calendar.after(lastMs) ?? Infinity) <= Math.min(owedMs, from.nowMs);

@@ -11,7 +11,6 @@
  */
 
 import { defineGenerator, fields, flag, number, optional, text } from 'threadkeeper/plugin';
-import { tickKey } from './tick-key.ts';
 
 /** A checkpoint costs a transaction for each tick, and a restart hardly delays a shorter interval. */
 const DURABLE_MS_MIN = 10_000;
@@ -32,7 +31,7 @@ const options = fields({
 export default defineGenerator({
   name: 'interval',
   options,
-  async *generate({ everyMs, type, count, ...keys }, { clock, signal, log, checkpoint }) {
+  async *generate({ everyMs, type, count, key, keyPerTick }, { clock, signal, log, checkpoint }) {
     const isDurable = everyMs >= DURABLE_MS_MIN;
     const sinceMs = sinceMsIn(checkpoint);
     const passedMs = isDurable && sinceMs !== null ? Math.max(0, clock.now() - sinceMs) : 0;
@@ -55,7 +54,8 @@ export default defineGenerator({
       made += 1;
       const atMs = clock.now() - (clock.elapsedMs() - dueMs);
       const time = new Date(atMs).toISOString();
-      const event = { type, ...tickKey(keys, time), time, data: { tick } };
+      const partitionkey = keyPerTick ? [key ?? [], time].flat().join('/') : key;
+      const event = { type, ...(partitionkey === null ? {} : { partitionkey }), time, data: { tick } };
       yield isDurable ? { events: [event], checkpoint: { sinceMs: made === count ? null : atMs } } : event;
     }
   },
