@@ -54,15 +54,19 @@ export class MemoryBudget {
     this.#measure = measure;
   }
 
-  /** Set its bytes to 0 when you are done. @param usefulBytes  where more would gain no speed */
-  workAccount(usefulBytes = Infinity): WorkAccount {
+  /**
+   * @param usefulBytes  where more would gain no speed
+   * @param signal  closes the account, whose bytes then stay 0
+   */
+  workAccount(usefulBytes = Infinity, signal?: AbortSignal): WorkAccount {
     const budget = this;
     let own = 0;
-    return {
+    const account = {
       get bytes() {
         return own;
       },
-      set bytes(bytes) {
+      set bytes(wanted) {
+        const bytes = signal?.aborted ? 0 : wanted;
         budget.#busyAccounts += Math.sign(bytes) - Math.sign(own);
         budget.workBytes += bytes - own;
         own = bytes;
@@ -73,6 +77,8 @@ export class MemoryBudget {
         return Math.min(usefulBytes - own, Math.max(part - own, budget.workBytesMax - budget.workBytes));
       },
     };
+    signal?.addEventListener('abort', () => (account.bytes = 0), { once: true });
+    return account;
   }
 
   cacheAccount(): CacheAccount & { close(): void } {

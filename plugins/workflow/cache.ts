@@ -13,6 +13,9 @@ import { startReplay } from './start-replay.ts';
 import { heapBytesOf } from './values.ts';
 import { upgrade } from './view.ts';
 
+/** Only so many steps are searched for strings, because a run is weighed at each of its turns. */
+const WEIGHED_STEPS_MAX = 32;
+
 export class CachedRun {
   readonly run: Run;
   readonly services: RunServices;
@@ -116,6 +119,14 @@ export class RunCache {
   #weigh(key: string): void {
     const run = this.peek(key);
     if (run === undefined || this.#running.has(key)) return this.#account?.release(key);
-    this.#account?.hold(key, heapBytesOf(run.head), () => this.#runs.delete(key));
+    this.#account?.hold(key, weightOf(run), () => this.#runs.delete(key));
   }
+}
+
+/** A result that is a string takes no more than its text, and `run` needs no copy of it. */
+function weightOf({ head: { bytes, order }, steps }: Run): number {
+  let chars = 0;
+  if (steps.size <= WEIGHED_STEPS_MAX)
+    for (const { result } of steps.values()) if (typeof result === 'string') chars += result.length;
+  return heapBytesOf({ bytes: Math.max(0, bytes - chars), order }) + 1.5 * chars;
 }

@@ -44,6 +44,7 @@ export type { PauseOptions } from '../events/pipeline/lifecycle/pauses.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
 export type {
   LimiterStatus,
+  MemoryStatus,
   ParkedEvent,
   PipelineStatus,
   PipelinesStatus,

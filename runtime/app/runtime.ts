@@ -57,8 +57,10 @@ import type { ExternalTopics, OpenExternalTopic } from './observers/external-top
 import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
 import { LocalCalls } from './operations/local-calls.ts';
+import { PublishQueue } from './operations/publish-queue.ts';
 import { Operations } from './operations/runtime-operations.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './operations/table.ts';
+import { OPERATIONS } from './operations/table.ts';
 import type { AllProcesses } from './processes/all-processes.ts';
 import { withAllWork } from './processes/combined-flows.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
@@ -158,6 +160,7 @@ export class Runtime extends Operations {
   readonly #observe: RuntimeParts['observe'];
   readonly #logObservers: LogObservers;
   readonly #externalTopics: ExternalTopics;
+  readonly #publishes = new PublishQueue();
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
@@ -294,7 +297,14 @@ export class Runtime extends Operations {
    * @throws PublishRefusedError if a durable topic's disk is full. The error lists the events to resend.
    * @throws EventDataError if data does not match the topic's definition. Nothing is published.
    */
-  async publish<Topic extends TopicRef>(
+  publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    return this.#publishes.publish(topic, events, (own) => this.#publish(topic, own));
+  }
+
+  async #publish<Topic extends TopicRef>(
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
@@ -326,7 +336,11 @@ export class Runtime extends Operations {
     this.#deleted?.throwIfAborted();
     const writing = writeEvent(topic, event);
     const written = writing instanceof Promise ? await writing : writing;
-    return await readReply(topic, await this.pipelines.request(topicName(topic), written, options));
+    const name = topicName(topic);
+    return await readReply(
+      topic,
+      await this.#publishes.after(() => this.pipelines.request(name, written, options), name),
+    );
   }
 
   /**
@@ -549,7 +563,8 @@ export class Runtime extends Operations {
   /** @internal */
   protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
     this.#deleted?.throwIfAborted();
-    return await this.#calls.perform(name, params, this);
+    const run = () => this.#calls.perform(name, params, this);
+    return await (OPERATIONS[name].followsPublishes === true ? this.#publishes.after(run) : run());
   }
 
   /** @internal */

@@ -17,6 +17,10 @@ let collect: (() => void) | undefined = globalThis.gc;
 export function noteLargeGarbage(bytes: number): void {
   uncollectedBytes += bytes;
   if (uncollectedBytes < Math.max(UNCOLLECTED_BYTES_MIN, getHeapStatistics().used_heap_size * HEAP_SHARE)) return;
+  collectGarbage();
+}
+
+export function collectGarbage(): void {
   uncollectedBytes = 0;
   collect ??= findCollector();
   collect?.();

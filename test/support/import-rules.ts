@@ -58,7 +58,7 @@ function events(folder: string, below: readonly string[]): ImportRule {
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
   store labels tenants tasks state entries streams results task-requests operators scheduling timeline plan erase`;
-const PIPELINE_FOLDERS = `plugins schemas status effects topics handler config state source
+const PIPELINE_FOLDERS = `plugins schemas status memory effects topics handler config state source
   intake dead-letters commit limiters duplicates cancels timeline entries labels streams tasks tenants task-requests executor erase sink
   operators requests lifecycle reload maintenance keys`;
 

@@ -41,6 +41,8 @@ export interface StallFacts {
   readonly committingMs: number;
   /** What the current transaction waits for, if that is known. */
   readonly commitProblem: string | null;
+  /** Says that the thread has just been blocked. */
+  readonly blockProblem?: string | null | undefined;
   /** The failure of the last call, if it reported an unavailable target and its event is still waiting. */
   readonly outage: string | null;
   /** Whether an event runs alone because it may have ended the process. */
@@ -70,7 +72,8 @@ export function stallOf(facts: StallFacts): Stall | null {
   if (loadingMs >= STALL_MS)
     return { cause: 'loading', detail: `it has been reading its state for ${seconds(loadingMs)}${share}` };
   if (committingMs >= STALL_MS) {
-    const why = facts.commitProblem ?? 'the ensemble or a broker is unavailable, or a disk is full';
+    const why =
+      facts.commitProblem ?? facts.blockProblem ?? 'the ensemble or a broker is unavailable, or a disk is full';
     return { cause: 'commit-waits', detail: `a commit has waited for ${seconds(committingMs)}: ${why}` };
   }
   if (outage !== null) {

@@ -3,6 +3,11 @@
  * every cache drops its old generation. So a hit costs one lookup, and an idle store gives all its memory to the busy stores.
  */
 
+import type { CacheAccount } from '../../kit/memory-budget.ts';
+
+/** The thread's budget learns of their growth in such steps. */
+const REPORT_BYTES = 64 << 10;
+
 interface Member {
   readonly limitBytes: number;
   youngBytes: number;
@@ -14,6 +19,14 @@ export class CacheBudget {
   readonly #members = new Set<Member>();
   #limitBytes = 0;
   #youngBytes = 0;
+  #oldBytes = 0;
+  #reportedBytes = 0;
+  readonly #account: CacheAccount | undefined;
+
+  /** @param account  of the thread's budget, which may evict them all */
+  constructor(account?: CacheAccount) {
+    this.#account = account;
+  }
 
   join(member: Member): void {
     this.#members.add(member);
@@ -24,14 +37,30 @@ export class CacheBudget {
     this.charge(member, -member.youngBytes);
     this.#members.delete(member);
     this.#limitBytes = Math.max(0, ...[...this.#members].map(({ limitBytes }) => limitBytes));
+    if (this.#members.size === 0) this.#clear();
   }
 
   charge(member: Member, bytes: number): void {
     member.youngBytes += bytes;
     this.#youngBytes += bytes;
-    if (this.#youngBytes <= this.#limitBytes / 2) return;
+    if (this.#youngBytes > this.#limitBytes / 2) this.#age();
+    const total = this.#youngBytes + this.#oldBytes;
+    if (Math.abs(total - this.#reportedBytes) < REPORT_BYTES) return;
+    this.#reportedBytes = total;
+    this.#account?.hold('', Math.max(0, total), () => this.#clear());
+  }
+
+  #age(): void {
     for (const each of this.#members) each.age();
+    this.#oldBytes = this.#youngBytes;
     this.#youngBytes = 0;
+  }
+
+  #clear(): void {
+    this.#age();
+    this.#age();
+    this.#reportedBytes = 0;
+    this.#account?.release('');
   }
 }
 
@@ -44,8 +73,13 @@ export type TreeCache = Readonly<Record<'pages' | 'values', CacheShare>>;
 
 /** Pages have a budget of their own. Otherwise the indexes of a backlog would fill the whole cache, and evict the busy keys. */
 export class TreeBudgets {
-  readonly #pages = new CacheBudget();
-  readonly #values = new CacheBudget();
+  readonly #pages: CacheBudget;
+  readonly #values: CacheBudget;
+
+  constructor(thread?: { cacheAccount(): CacheAccount }) {
+    this.#pages = new CacheBudget(thread?.cacheAccount());
+    this.#values = new CacheBudget(thread?.cacheAccount());
+  }
 
   share(limitBytes: number): TreeCache {
     return {

@@ -3,7 +3,7 @@
 import { partText } from '../../../core/events/disk/disk-text.ts';
 import { textOfMismatch } from '../../../core/events/plan/mismatches.ts';
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
-import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { MemoryStatus, PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { lossAdvice } from '../../events/shared/loss-advice.ts';
 import { describeConnection } from '../connection.ts';
 import { type CombinedFlow, callMsOf, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';
@@ -11,6 +11,7 @@ import type { ProcessStatus } from '../processes/process-reports.ts';
 import type { RuntimeStatus } from '../runtime.ts';
 import { type AskFlags, printAnswer } from './asking.ts';
 import { formatTable } from './printing.ts';
+import { mebibytes } from './progress.ts';
 
 type Replica = number | 'leader';
 type DebugFlags = Pick<AskFlags, 'clientPort'>;
@@ -42,6 +43,7 @@ export function formatStatus(status: RuntimeStatus): string {
     ...(processes.length === 0
       ? formatFlows(pipelines.pipelines.map(alone))
       : [...formatProcesses(processes), ...formatFlows(combineFlows(processes))]),
+    ...formatMemory(pipelines.memory),
     ...pipelines.topics.flatMap(({ name, registryProblem }) =>
       registryProblem === undefined ? [] : `topic ${name} waits for its schema registry: ${registryProblem}`,
     ),
@@ -144,6 +146,14 @@ const FLOW_KEYS = [
 ];
 /** `in flight` for `inFlight`. */
 const FLOW_HEADS = ['pipeline', ...FLOW_KEYS.slice(1).map((key) => key.replace(/[A-Z]/, ' $&').toLowerCase())];
+
+function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
+  if (memory === undefined) return [];
+  const [budget, cached, work] = [memory.budgetBytes, memory.cachedBytes, memory.workBytes].map(mebibytes);
+  return [
+    `memory: caches give way (${memory.evictions} evictions). They have ${cached} MiB and work has ${work} MiB, of a budget of ${budget} MiB`,
+  ];
+}
 
 function formatFlows(pipelines: readonly CombinedFlow[]): readonly string[] {
   const flows = pipelines.map((pipeline) => FLOW_KEYS.map((key) => String(pipeline[key])));

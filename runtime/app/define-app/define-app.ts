@@ -14,8 +14,10 @@ import { inEmptyContext } from '../../kit/empty-context.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { AppConfiguration } from '../config/configuration.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
+import { PublishQueue } from '../operations/publish-queue.ts';
 import { Operations } from '../operations/runtime-operations.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
+import { OPERATIONS } from '../operations/table.ts';
 import type { AppPageOptions } from '../page/mounted-page.ts';
 import type { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
@@ -53,6 +55,7 @@ export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?
 /** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
 export class App extends Operations {
   readonly #definition: Definition;
+  readonly #publishes = new PublishQueue();
   #host: Promise<AppHost> | null = null;
   #testFolder: string | undefined;
 
@@ -80,7 +83,7 @@ export class App extends Operations {
    */
   async stop(): Promise<boolean> {
     if (this.#host === null && apps().byDataDir.size === 0) return true;
-    return await this.#withHost((host) => host.stop(this.#definition));
+    return await this.#publishes.after(() => this.#withHost((host) => host.stop(this.#definition)));
   }
 
   /** The same as `stop`. */
@@ -112,7 +115,7 @@ export class App extends Operations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    return this.#with((runtime) => runtime.publish(topic, events));
+    return this.#publishes.publish(topic, events, (own) => this.#with((runtime) => runtime.publish(topic, own)));
   }
 
   request<Topic extends TopicRef>(
@@ -147,7 +150,8 @@ export class App extends Operations {
 
   /** @internal */
   protected perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
-    return this.#with((runtime) => runtime.perform(name, params));
+    const perform = () => this.#with((runtime) => runtime.perform(name, params));
+    return OPERATIONS[name].followsPublishes === true ? this.#publishes.after(perform) : perform();
   }
 
   /** @internal */

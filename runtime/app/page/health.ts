@@ -151,6 +151,7 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
   const { parked, parkedKeys, stoppedPartitions, retrying, failure, recent, stall, state } = facts;
   const findings: Finding[] = [];
   if (facts.lateTimers !== null && state !== 'paused') findings.push(warn('Timers late', facts.lateTimers.detail));
+  if (facts.memoryProblem !== undefined) findings.push(warn('Low on memory', facts.memoryProblem));
   if (facts.readAheadProblem !== undefined) findings.push(warn('Not reading ahead', facts.readAheadProblem));
   for (const { heldBy, detail } of facts.limiters ?? [])
     if (heldBy === 'paused' || heldBy === 'missing') findings.push(warn(`Limiter ${heldBy}`, detail ?? ''));

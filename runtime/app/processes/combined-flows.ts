@@ -81,6 +81,7 @@ export function stallLines(
     failedKeys = 0,
     tenants = [],
     readAheadProblem,
+    memoryProblem,
     tasks,
     limiters = [],
   }: PipelineStatus,
@@ -94,6 +95,7 @@ export function stallLines(
   }
   if (tasks?.lastRetry) lines.push(`${name}${where}: ${tasks.lastRetry.detail}`);
   for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
+  if (memoryProblem !== undefined) lines.push(`${name}${where}: ${memoryProblem}`);
   if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
   for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
   if (failedKeys > 0)

@@ -33,6 +33,7 @@ import { createLog, type Log } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { jsonWarnings } from '../json-warnings.ts';
 import { type EventsOptions, typedEvents } from '../observers/typed-events.ts';
+import { PublishQueue } from '../operations/publish-queue.ts';
 import { Operations } from '../operations/runtime-operations.ts';
 import {
   FEEDS,
@@ -96,6 +97,7 @@ export class RemoteRuntime extends Operations {
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   /** Subscriptions that the process does not know yet. */
   readonly #subscribing = new Set<Promise<void>>();
+  readonly #publishes = new PublishQueue();
   readonly #publishing = new Set<Promise<unknown>>();
   readonly #members = new Set<RemoteMember>();
   readonly #ids = new RequestIds(randomUUID);
@@ -114,6 +116,13 @@ export class RemoteRuntime extends Operations {
    * @throws RuntimeConnectionError, whose `applied` says whether the events may have been published
    */
   publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    return this.#publishes.publish(topic, events, (own) => this.#publish(topic, own));
+  }
+
+  #publish<Topic extends TopicRef>(
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
@@ -205,7 +214,7 @@ export class RemoteRuntime extends Operations {
    * Idempotent.
    */
   async close(): Promise<void> {
-    await Promise.allSettled([...this.#publishing, this.closeConsumers()]);
+    await this.#publishes.after(() => Promise.allSettled([...this.#publishing, this.closeConsumers()]));
     this.#link.close();
   }
 
@@ -213,7 +222,7 @@ export class RemoteRuntime extends Operations {
   async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
     const { followsPublishes, inStop } = OPERATIONS[name];
     const body = JSON.stringify(params);
-    if (followsPublishes === true) await Promise.allSettled(this.#publishing);
+    if (followsPublishes === true) await this.#publishes.after(() => Promise.allSettled(this.#publishing));
     const repeat = inStop === 'repeats' ? () => body : undefined;
     return valueIn(await this.#link.call<Outcome<ResultOf<Name>>>(routeOf(name), body, { repeat }));
   }

@@ -169,6 +169,7 @@ export class Pipelines {
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
       topics: services.topics.all().map(topicStatusOf),
+      ...services.memory.status,
     };
   }
 

@@ -3,10 +3,10 @@
 import { existsSync } from 'node:fs';
 import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { getHeapStatistics } from 'node:v8';
 import { CheckedTree, EMPTY_HEAD, HEAD, type Head, parseHead } from '../../../core/events/store/checked-tree.ts';
 import { type OrderedStore, StoreDamageError } from '../../../core/events/store/ordered-store.ts';
 import { TreeBudgets } from '../../../core/events/store/store-cache.ts';
+import { threadBudget } from '../../kit/thread-memory.ts';
 import { DiskStore } from './disk-store.ts';
 import { removeFiles, SqliteEngine, STORE_FILE } from './sqlite-engine.ts';
 
@@ -16,11 +16,11 @@ export { StoreLockedError } from './sqlite-engine.ts';
 const MIB = 1024 * 1024;
 const MAX_PROBLEMS = 10;
 
-const budgets = new TreeBudgets();
+const budgets = new TreeBudgets(threadBudget);
 
-/** The default for `cacheBytes`: an eighth of the heap's limit, and at most 64 MiB. */
+/** The default for `cacheBytes`: a twelfth of the thread's limit, and at most 64 MiB. */
 export function storeCacheBytes(): number {
-  return Math.min(Math.floor(getHeapStatistics().heap_size_limit / 8), 64 * MIB);
+  return Math.min(Math.floor(threadBudget.limitBytes / 12), 64 * MIB);
 }
 
 export interface StoreOptions {

@@ -9,7 +9,9 @@ import { type StateView, shownState, storedChange, viewedKey } from '../../../..
 import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import { noteOfChange, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
+import type { WorkAccount } from '../../../../core/kit/memory-budget.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import { addressOf, type Commit, type CommitPart } from '../commit/commit.ts';
 import type { Draft } from '../commit/draft.ts';
 import { RESOLVE_CHANGE, serveEntries } from '../handler/key-reads.ts';
@@ -18,22 +20,23 @@ import type { PipelineStore } from '../state/pipeline-store.ts';
 
 /** So many bytes count as one more record, which bounds the size of a transaction. */
 const RECORD_BYTES = 4096;
-const UNCOMMITTED_BYTES_MAX = 32 << 20;
+const USEFUL_BYTES = 32 << 20;
 
 export class KeyEntries implements CommitPart {
   readonly #store: PipelineStore;
   /** By key, the oldest first. */
   readonly #uncommitted = new TransientMap<string, Set<EntryChanges>>();
   readonly #drafted = new WeakMap<Draft, Map<string, StoredEntries>>();
-  #bytes = 0;
+  readonly #memory: WorkAccount;
 
-  constructor(store: PipelineStore) {
+  constructor(store: PipelineStore, signal: AbortSignal) {
+    this.#memory = threadBudget.workAccount(USEFUL_BYTES, signal);
     this.#store = store;
   }
 
   /** No event should start now: a handler can return entries faster than a disk takes them. */
   get isFull(): boolean {
-    return this.#bytes > UNCOMMITTED_BYTES_MAX;
+    return this.#memory.room <= 0;
   }
 
   serve(main: MainServices, view: StateView | undefined): void {
@@ -71,7 +74,7 @@ export class KeyEntries implements CommitPart {
   onAdded({ result: { entries }, events }: Commit): void {
     if (entries === undefined) return;
     const { key } = addressOf(events);
-    this.#bytes += entries.bytes;
+    this.#memory.bytes += entries.bytes;
     if (events[0]?.isDiscarded === false)
       this.#uncommitted.set(key, (this.#uncommitted.get(key) ?? new Set()).add(entries));
   }
@@ -80,12 +83,12 @@ export class KeyEntries implements CommitPart {
     if (entries === undefined) return;
     const { key } = addressOf(events);
     const changes = this.#uncommitted.get(key);
-    this.#bytes -= entries.bytes;
+    this.#memory.bytes -= entries.bytes;
     if (changes?.delete(entries) && changes.size === 0) this.#uncommitted.delete(key);
   }
 
   onUndone({ result: { entries }, events }: Commit): void {
-    this.#bytes -= entries?.bytes ?? 0;
+    this.#memory.bytes -= entries?.bytes ?? 0;
     if (events.length > 0) this.#uncommitted.delete(addressOf(events).key);
   }
 

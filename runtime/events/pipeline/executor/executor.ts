@@ -50,6 +50,7 @@ import type { Duplicates } from '../duplicates/duplicates.ts';
 import type { HandlerRunner, Run, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../handler/outcome.ts';
 import type { CrashGuard } from '../intake/crash-guard.ts';
+import type { StartGate } from '../memory/start-gate.ts';
 import type { StateMirror } from '../state/state-mirror.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 
@@ -92,6 +93,8 @@ interface ExecutorOptions {
   readonly store: Pick<StateMirror, 'attempt' | 'whenReady'>;
   /** Null if nothing survives a crash. */
   readonly guard: CrashGuard | null;
+  /** Absent after operators, whose pipeline has its own. */
+  readonly gate?: StartGate;
   /** Null after operators, whose pipeline has dropped the duplicates. */
   readonly duplicates: Pick<Duplicates, 'isDuplicate'> | null;
   readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
@@ -151,7 +154,7 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #findNext(): PendingEvent | null {
-    const { guard, keys } = this.#options;
+    const { guard, gate, keys } = this.#options;
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
       if (next === null) return null;
@@ -178,6 +181,9 @@ export class Executor implements RunSource, CommitListener {
       }
       // A reload may have removed `onFailure`.
       if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
+      const ended = next.kind === 'outcome' ? this.#ended : null;
+      if (gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.out, this.#now.elapsedMs) === false)
+        return null;
       const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
       if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
       this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
@@ -237,7 +243,10 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #noteStart(events: readonly PendingEvent[]): readonly PendingEvent[] {
-    if (events.length > 0) this.activeMs = this.#now.elapsedMs;
+    const last = events.at(-1);
+    if (last === undefined) return events;
+    this.activeMs = this.#now.elapsedMs;
+    this.#options.gate?.onEventStarted(last, this.activeMs);
     if (this.#starting === null) return events;
     for (const event of events) {
       if (!this.#announced.has(event) && event.kind !== 'set') this.#starting.push(event.delivery.event);

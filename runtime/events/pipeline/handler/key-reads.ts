@@ -6,6 +6,7 @@ import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import type { StateChange } from '../../../../core/events/state/set-state.ts';
 import type { Entries } from '../../../../core/hooks/key-access.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import { listPages } from '../../shared/list-pages.ts';
 import type { CallMain, MainCall, MainServices } from './main-calls.ts';
 
@@ -26,11 +27,11 @@ export function entriesOf(key: string, callMain: CallMain): Entries {
     },
     async list<Value>(options: EntriesOptions = {}) {
       const reverse = options.reverse === true;
-      const texts = listPages(
-        (page) => callMain(LIST_ENTRIES, { ...page, after: page.after ?? undefined, key, reverse }),
-        options,
-      );
       const entries: Entry<Value>[] = [];
+      const texts = listPages(async (page) => {
+        if (entries.length > 0) await takeTurn();
+        return await callMain(LIST_ENTRIES, { ...page, after: page.after ?? undefined, key, reverse });
+      }, options);
       for await (const { name, value } of texts) entries.push({ name, value: JSON.parse(value) });
       return entries;
     },

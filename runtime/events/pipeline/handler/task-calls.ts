@@ -95,7 +95,12 @@ export class TaskCalls {
       const why = `took longer than ${timeoutMs} ms`;
       this.#abort(callId, new DOMException(`the task ${why}`, 'TimeoutError'), attemptFailure('timeout', why));
     });
-    const writes = new TaskWrites(callId, this.#callMain, (error) => this.#abort(callId, error, unstored(error)));
+    const writes = new TaskWrites(
+      callId,
+      this.#callMain,
+      { clock: this.#options.loaded.clock, startTimer: this.#options.startTimer },
+      (error) => this.#abort(callId, error, unstored(error)),
+    );
     if (message.hasWritten) writes.reset();
     this.#calls.set(callId, { controller, writes, stopTimer, aborted: null });
     void this.#call(message, controller.signal, writes)

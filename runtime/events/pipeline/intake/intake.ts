@@ -24,6 +24,7 @@ import type { PartitionLoad } from '../../../../core/events/scheduling/task-retr
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
@@ -102,6 +103,7 @@ export class Intake {
   readonly #options: IntakeOptions;
   readonly #marks: EndMarks;
   readonly #closing = sharedAbort();
+  readonly #memory = threadBudget.workAccount(Infinity, this.#closing.signal);
   /** The partitions that are loaded, each with the number of its assignment. */
   readonly #loaded = new Map<number, number>();
   readonly #loadsByPartition = new Map<number, PartitionLoad>();
@@ -180,14 +182,20 @@ export class Intake {
     return this.scheduler.storedBytes + (this.store.mirror.isOnDisk ? 0 : this.feed.counts.bytes);
   }
 
-  /** Bytes that `stateMiB` leaves. */
+  /** Bytes that `stateMiB` leaves. Where waiting events can stay on disk, the thread's budget limits them too. */
   get storeRoom(): number {
+    this.#memory.bytes = Math.ceil(this.storeBytes);
+    return this.store.mirror.isOnDisk ? Math.min(this.#ownRoom, this.#memory.room) : this.#ownRoom;
+  }
+
+  get #ownRoom(): number {
     return Math.min(this.settings.stateMiB, HEAP_SHARE_MIB) * MIB - this.storeBytes;
   }
 
   /** The limit that `storeRoom` applies, for messages. */
   get storeLimit(): string {
     const { stateMiB } = this.settings;
+    if (this.storeRoom < this.#ownRoom) return "this pipeline's part of the memory budget";
     return stateMiB <= HEAP_SHARE_MIB
       ? `stateMiB (${stateMiB})`
       : `a quarter of the heap's limit (${HEAP_SHARE_MIB} MiB)`;

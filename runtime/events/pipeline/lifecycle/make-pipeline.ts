@@ -17,6 +17,7 @@ import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import { workerLimitOf } from '../../../kit/thread-memory.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
@@ -32,9 +33,11 @@ import { HandlerWatches } from '../handler/watches.ts';
 import type { CrashGuardPlace } from '../intake/crash-guard.ts';
 import { Intake } from '../intake/intake.ts';
 import type { Limiters } from '../limiters/limiters.ts';
+import type { MemoryWatch } from '../memory/memory-watch.ts';
 import { makeOperatorRunner } from '../operators/operator-runner.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { type Requests, replyTopicFor } from '../requests/requests.ts';
+import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../source/checkpoint.ts';
 import { GeneratorHealth, Source } from '../source/source.ts';
@@ -63,6 +66,9 @@ export interface PipelineServices {
   readonly directory: string;
   /** Where the stores of keys are; null: in memory. */
   readonly storeDirectory: string | null;
+  readonly memory: MemoryWatch;
+  /** Null with a virtual clock. */
+  readonly blocks: BlockWatch | null;
   readonly znodes: Znodes;
   /** For propagators that use the durable event log; null without an ensemble. */
   readonly eventLog: EventLogAccess | null;
@@ -347,11 +353,15 @@ async function makeSink(
   }
   checkLimits(checked, intake, services);
   const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
+  const { threads = 0, memoryMiB = 0 } = checked.handler?.config ?? {};
   const sink = new Sink({
     pipeline,
     step: { plugin, hook },
     handler: handling,
     hasState,
+    memory: services.memory,
+    poolBytes: threads === 0 ? Infinity : threads * workerLimitOf(memoryMiB),
+    blocks: services.blocks,
     view: checked.handler?.view,
     timeoutMs: checked.handler?.config.timeoutMs ?? 0,
     inFlightMax: inFlightMaxOf(checked),

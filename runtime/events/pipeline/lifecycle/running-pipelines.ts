@@ -10,15 +10,17 @@ import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.
 import { merged } from '../../../../core/kit/merged.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { instantOf, type Seams } from '../../shared/seams.ts';
+import { instantOf, type Seams, systemClock } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
 import type { CheckedConfig, WrapHandler } from '../config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../config/pipeline-config.ts';
 import type { GeneratorLease, SharingNames } from '../config/sharing.ts';
 import { Limiters } from '../limiters/limiters.ts';
+import { MemoryWatch } from '../memory/memory-watch.ts';
 import type { DiscardsByPipeline } from '../operators/discards.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { Requests, type RunningEvents } from '../requests/requests.ts';
+import { BlockWatch } from '../sink/block-watch.ts';
 import type { Topic } from '../topics/topic.ts';
 import { Topics } from '../topics/topics.ts';
 import { attributeHints } from './attribute-hints.ts';
@@ -139,6 +141,8 @@ export class RunningPipelines {
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       timeline: { keepMs: () => this.config.timeline?.keepMs ?? 0, lastStamp: 0 },
       limiters,
+      memory: new MemoryWatch(options.storeDirectory ?? null, this.closing.signal),
+      blocks: seams.clock === systemClock ? new BlockWatch(seams.log, this.closing.signal) : null,
       soloRuns: new SerialQueue(),
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.leases },

@@ -45,6 +45,7 @@ import type { EntryKeyFinders, HandlerRunner } from '../handler/handler-runner.t
 import type { StepName } from '../handler/outcome.ts';
 import type { Intake, IntakeReader } from '../intake/intake.ts';
 import type { Limiters } from '../limiters/limiters.ts';
+import { StartGate, type StartGateOptions } from '../memory/start-gate.ts';
 import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
 import type { RequestPeers } from '../task-requests/request-peers.ts';
 import { StoredReplies } from '../task-requests/stored-replies.ts';
@@ -56,6 +57,7 @@ import { fairnessOf } from '../tenants/fairness.ts';
 import { waitingTenants } from '../tenants/tenant-status.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
+import type { BlockWatch } from './block-watch.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import { WorkMeter } from './work-meter.ts';
 
@@ -72,7 +74,7 @@ const LOAD_WAIT_MS = 1000;
 /** How many of a key's unfinished events its timeline shows. */
 const PRESENT_MAX = 20;
 
-interface SinkOptions {
+interface SinkOptions extends StartGateOptions {
   readonly pipeline: string;
   /** The step to blame for failures that name no plugin. */
   readonly step: StepName;
@@ -93,6 +95,7 @@ interface SinkOptions {
   readonly areTasksPaused: () => boolean;
   readonly timeline: TimelineWriter;
   readonly limiters: Limiters;
+  readonly blocks: BlockWatch | null;
   readonly hooks: HookTable;
   readonly seams: Seams;
 }
@@ -113,6 +116,7 @@ export class Sink implements IntakeReader {
   readonly #duplicates: Duplicates;
   readonly #cancels: Cancels;
   readonly #entries: KeyEntries;
+  readonly #gate: StartGate;
   /** Default: the handler's limiter, if it has one. */
   readonly #limiterOf: (name?: string) => LimiterMember | null;
   readonly #closing = sharedAbort();
@@ -145,9 +149,17 @@ export class Sink implements IntakeReader {
     this.#limiterOf = (name = handler.limiter) => (name === undefined ? null : options.limiters.memberOf(name, user));
     const duplicates = new Duplicates((name) => store.noteOf(name), options.replies.dedupeMs);
     this.#duplicates = duplicates;
-    this.#entries = new KeyEntries(store);
+    const gate = new StartGate({ ...options, signal });
+    this.#gate = gate;
+    this.#entries = new KeyEntries(store, signal);
     if (runner.main !== undefined) this.#entries.serve(runner.main, options.view);
-    const common = { ...options, commits: { add: (commit: Commit) => this.#committer.add(commit) }, signal, onChange };
+    const common = {
+      ...options,
+      gate,
+      commits: { add: (commit: Commit) => this.#committer.add(commit) },
+      signal,
+      onChange,
+    };
     const { tasks: sent, main } = runner;
     this.tasks =
       sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main, limiterOf: this.#limiterOf }) : null;
@@ -177,6 +189,7 @@ export class Sink implements IntakeReader {
       commits: this.#committer,
       keys: hasState ? store.keys : null,
       store: store.mirror,
+      gate,
       guard,
       duplicates,
       timeline: options.timeline,
@@ -298,6 +311,7 @@ export class Sink implements IntakeReader {
     const { feed, storeBytes } = this.intake;
     const { keys, timers, delayed, problems, failed } = feed.counts;
     const [tenants, oldestMs] = [this.#tenants(), this.#scheduler.oldestMs(seams.clock.elapsedMs())];
+    const memoryProblem = this.#gate.problem;
     const readAheadProblem = fair !== null && index.wanted > 0 ? this.#committer.index.problem : null;
     return {
       work: this.work.read(),
@@ -321,6 +335,7 @@ export class Sink implements IntakeReader {
       }),
       ...(tenants && { tenants }),
       ...(readAheadProblem && { readAheadProblem }),
+      ...(memoryProblem && { memoryProblem }),
       ...this.#options.limiters.statusOf(this.#options.pipeline),
       lateTimers: this.lateTimers(),
       storeBytes,
@@ -356,6 +371,7 @@ export class Sink implements IntakeReader {
       loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
       loadProblem: topic.problem ?? (mirror.isReady ? null : mirror.problem),
       rebuild: mirror.loading,
+      blockProblem: this.#options.blocks?.look(),
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
       commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
       outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
@@ -608,6 +624,7 @@ export class Sink implements IntakeReader {
     if (mayEnd) this.requests?.step();
     this.#scheduler.wake(now);
     intake.markTimers();
+    this.#gate.step();
     const mayStart = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;
     if (mayStart && this.#tick === 'waiting') this.#executor.start(now);
     if (mayStart && this.#tick === 'due') this.#tickWhenQuiet();
@@ -661,6 +678,7 @@ export class Sink implements IntakeReader {
       this.#scheduler.waitMs(now) ?? Infinity,
       this.intake.feed.waitMs(now) ?? Infinity,
       this.tasks?.waitMs(now) ?? Infinity,
+      this.#gate.nextMs - now.elapsedMs,
       // At 0, the committer is already working on it.
       indexMs || Infinity,
       isBlocked ? STUCK_MS : Infinity,

@@ -9,7 +9,6 @@
  * step, before the step changes anything: `whenReady` repeats an interrupted step, and `attempt` leaves it to `onLoaded`.
  */
 
-import { getHeapStatistics } from 'node:v8';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
@@ -34,6 +33,7 @@ import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
@@ -41,9 +41,8 @@ import type { Topics } from '../topics/topics.ts';
 import type { StateTopic } from './state-topic.ts';
 
 const MIB = 1024 * 1024;
-const UNSAVED_BYTES = Math.min(24 * MIB, getHeapStatistics().heap_size_limit / 32);
 /** A crash repeats this much of the topic. A save costs as much for one change of a page as for many. */
-const SAVE = { everyMs: 5000, atBytes: UNSAVED_BYTES, waitAtBytes: 3 * UNSAVED_BYTES };
+const SAVE = { everyMs: 5000, usefulBytes: Math.min(72 * MIB, threadBudget.workBytesMax / 2), atShare: 1 / 3 };
 /** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
 const REFRESH_MS = 3_600_000;
 const PROGRESS_MS = 5000;
@@ -92,6 +91,7 @@ export class StateMirror {
   readonly #options: MirrorOptions;
   readonly #listener: MirrorListener;
   readonly #closing = sharedAbort();
+  readonly #memory = threadBudget.workAccount(SAVE.usefulBytes, this.#closing.signal);
   #store: OrderedStore = memoryStore();
   #records: KeyStore;
   #status: 'unopened' | 'absent' | 'loading' | 'ready';
@@ -183,7 +183,7 @@ export class StateMirror {
   ): Promise<void> {
     const topic = await this.#options.topic?.own.create();
     if (this.#status === 'absent') await this.catchUp();
-    while (this.#store.unsavedBytes > SAVE.waitAtBytes && this.isReady) await this.#save();
+    while (this.#hasUnsaved(1) && this.#memory.room < 0 && this.isReady) await this.#save();
     const records = await this.whenReady(() => this.read((stored) => stored.toCommit(wanted)));
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
@@ -364,7 +364,7 @@ export class StateMirror {
     const read: TopicRead = { purpose, from: this.#position, nowMs: seams.clock.now(), isRetry: this.problem !== null };
     const takeovers = this.#takeovers;
     // A start does not wait for a save, nor do the partitions that arrive once the store has loaded.
-    const saveAtBytes = purpose === 'load' || takeovers > 0 ? SAVE.waitAtBytes : SAVE.atBytes;
+    const saveAtShare = purpose === 'load' || takeovers > 0 ? 1 : SAVE.atShare;
     let found = NO_FINDINGS;
     for await (const chunk of topic.scanFrom({ offset: startOffsetOf(read), isTakeover: takeovers > 0 }, signal)) {
       const { events, next, end, losses = '', isGapless = false } = chunk;
@@ -383,7 +383,7 @@ export class StateMirror {
       if (purpose !== 'load' && !this.isReady) return;
       this.#take(chunk, read);
       this.#move(progressOf(read, found, { last: anchorOf(events.at(-1)), next }));
-      if (this.#hasUnsaved(saveAtBytes)) await this.#write();
+      if (this.#hasUnsaved(saveAtShare)) await this.#write();
       this.#reportProgress(next / Math.max(1, end));
     }
     const { anchor, unreadId } = this.#position;
@@ -419,16 +419,18 @@ export class StateMirror {
 
   // Saving
 
-  /** A small disk lowers the limit. */
-  #hasUnsaved(bytes: number): boolean {
-    return this.#store.unsavedBytes > Math.min(bytes, this.#store.unsavedBytesMax ?? Infinity);
+  /** Counts them towards the thread's budget. A small disk lowers the limit. @param share  of what the budget allows them */
+  #hasUnsaved(share: number): boolean {
+    const { unsavedBytes, unsavedBytesMax = Infinity } = this.#store;
+    this.#memory.bytes = unsavedBytes;
+    return unsavedBytes > Math.min(share * (unsavedBytes + this.#memory.room), unsavedBytesMax);
   }
 
   #saveSoon(): void {
     if (!this.isOnDisk || this.#saving !== null || this.#closing.signal.aborted) return;
     const { startTimer = systemTimer } = this.#options.seams;
     const save = (): void => void this.#save().catch(() => {}); // closed
-    if (this.#hasUnsaved(SAVE.atBytes) && this.isReady) save();
+    if (this.#hasUnsaved(SAVE.atShare) && this.isReady) save();
     else this.#stopTimer ??= startTimer(SAVE.everyMs, save);
   }
 
@@ -460,6 +462,7 @@ export class StateMirror {
   async #write(): Promise<void> {
     this.#records.flush();
     await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts, hasPacks: true } satisfies Saved));
+    this.#memory.bytes = this.#store.unsavedBytes;
   }
 
   /** Waiting is better than working with a part of the state. */

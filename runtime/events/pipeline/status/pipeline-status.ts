@@ -68,6 +68,8 @@ export interface SinkStatus {
   readonly tenants?: readonly TenantStatus[];
   /** Why the pipeline cannot read ahead, so that tenants and priorities wait in the order of the topic. Absent if it can. */
   readonly readAheadProblem?: string;
+  /** Why it starts fewer calls than its concurrency allows, for lack of memory. Absent if it does not. */
+  readonly memoryProblem?: string;
   /** The named limiters that its handler or its tasks have used. Absent until one is used. */
   readonly limiters?: readonly LimiterStatus[];
   /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
@@ -86,6 +88,18 @@ export interface SinkStatus {
   readonly handlerMs: number | null;
   /** Why the pipeline is stalled. Null if it is making progress, paused or idle. */
   readonly stall: Stall | null;
+}
+
+/** A thread's memory budget. */
+export interface MemoryStatus {
+  /** From the heap's limit, or the container's. */
+  readonly limitBytes: number;
+  readonly budgetBytes: number;
+  /** Estimates: what is cached, and what is read ahead, running or being committed. */
+  readonly cachedBytes: number;
+  readonly workBytes: number;
+  /** Since the thread has started. */
+  readonly evictions: number;
 }
 
 /** A named limiter, as one pipeline sees it. */
@@ -172,6 +186,8 @@ export interface TopicStatus {
 export interface PipelinesStatus {
   readonly pipelines: readonly PipelineStatus[];
   readonly topics: readonly TopicStatus[];
+  /** The main thread's budget. Absent unless it has evicted something in the last minute. */
+  readonly memory?: MemoryStatus;
 }
 
 /** A poison event that blocks others, with its pipeline and topic. */

@@ -11,6 +11,7 @@ import {
 } from '../../../../core/events/streams/stream-reader.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { Observable } from '../../../kit/rxjs.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import type { KeyStates } from '../state/key-states.ts';
 
 /** Cold. Continues across reloads, and completes when the pipeline is removed or closed. */
@@ -27,9 +28,11 @@ export function followStream(keys: KeyStates, key: string, after: string | null,
       let reader = emit(await keys.query((records) => openStream(records, key, after, clock.now())));
       while (!subscriber.closed) {
         if (due.added) {
+          await takeTurn();
           due.added = false;
           const page = await keys.query((records) => readStream(records, reader), 'local');
           reader = emit(page);
+          // A reader that lags must not outrun its connection.
           if (page.hasMore) await nextTurn();
         } else if (due.removed) {
           due.removed = false;

@@ -28,6 +28,7 @@ import type { Seams } from '../../shared/seams.ts';
 import type { Draft } from '../commit/draft.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SentTasks } from '../handler/sent-tasks.ts';
+import type { StartGate } from '../memory/start-gate.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
 
@@ -54,6 +55,7 @@ interface TaskAttemptsOptions {
   readonly retry: EventRetryPolicy;
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
+  readonly gate: StartGate;
   readonly queue: TaskQueue;
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
@@ -71,6 +73,8 @@ export class TaskAttempts {
   hasSuspect = false;
   /** Whether the next task waits for room in its `CrashGroup`. */
   isStaggered = false;
+  /** Why the gate holds the next task; null if it does not. */
+  gateProblem: string | null = null;
   readonly #group = new CrashGroup();
   readonly #options: TaskAttemptsOptions;
   readonly #causes: CauseLog;
@@ -110,14 +114,19 @@ export class TaskAttempts {
 
   /** Starts as many tasks as may run. */
   start(now: Instant): void {
-    const { queue, records, outcomes } = this.#options;
+    const { queue, records, outcomes, gate, intake } = this.#options;
     const [oldest] = this.#byRef.values();
     this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
     this.isStaggered = false;
+    this.gateProblem = null;
     while (!this.hasSuspect && !this.isStaggered && !outcomes.isFull) {
       const next = queue.peek(now.elapsedMs);
       const task = next && records.read(next.ref);
       if (task === null) break;
+      if (!gate.admitsTask(task, intake.store.keys.committed(task.key), this.size, now.elapsedMs)) {
+        this.gateProblem = gate.problem;
+        break;
+      }
       this.#begin(task, now);
     }
     for (const attempt of this.#unsent) this.#run(attempt);
@@ -160,6 +169,7 @@ export class TaskAttempts {
     this.#byCall.set(attempt.callId, attempt);
     this.#byRef.set(task.ref, attempt);
     queue.onStarted(task, elapsedMs);
+    this.#options.gate.onTaskStarted(task, elapsedMs);
     if (started === undefined) return void this.#unsent.add(attempt);
     const record = (): void => this.#recordStart(attempt, { ...verdict.progress, started });
     if (solo === undefined) record();
@@ -251,6 +261,7 @@ export class TaskAttempts {
     if (task.crashes) this.#group.leave(task);
     queue.onEnded(task);
     if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
+    this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
     if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
     else if (abortedBy !== null) onFree(task);

@@ -15,8 +15,10 @@ import {
   taskOfEvent,
 } from '../../../../core/events/tasks/task-record.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
+import type { WorkAccount } from '../../../../core/kit/memory-budget.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import { type Commit, type CommitPart, lettersOf } from '../commit/commit.ts';
 import type { Draft } from '../commit/draft.ts';
 import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
@@ -26,9 +28,9 @@ const END_RECORDS = 6;
 const HOLD_MS = 25;
 /** After a commit that was fenced. */
 const AGAIN_MS = 1000;
-/** With so many outcomes uncommitted, or so many characters of results, no task starts. */
+/** With so many outcomes uncommitted, or once their results fill the memory budget, no task starts. */
 const HELD_MAX = 1024;
-const HELD_CHARS_MAX = 32 << 20;
+const USEFUL_BYTES = 32 << 20;
 const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
 
 interface Held extends EndedTask<StoredTask> {
@@ -43,6 +45,7 @@ interface TaskOutcomesOptions {
   readonly intake: TaskIntake;
   readonly records: TaskRecords;
   readonly clock: Clock;
+  readonly signal: AbortSignal;
 }
 
 export class TaskOutcomes implements CommitPart {
@@ -54,12 +57,13 @@ export class TaskOutcomes implements CommitPart {
   readonly #unsent = new Set<Held>();
   /** By ref: the commit that will remove the task. A dead letter may be redriven twice. */
   readonly #taking = new TransientMap<string, Commit>();
-  #heldChars = 0;
+  readonly #memory: WorkAccount;
   /** An outcome is found again and again while it waits for a slot, and its result may be large. */
   #found = new WeakMap<PendingEvent, EndedTask>();
 
   constructor(options: TaskOutcomesOptions) {
     this.#options = options;
+    this.#memory = threadBudget.workAccount(USEFUL_BYTES, options.signal);
   }
 
   get held(): number {
@@ -67,7 +71,7 @@ export class TaskOutcomes implements CommitPart {
   }
 
   get isFull(): boolean {
-    return this.#held.size >= HELD_MAX || this.#heldChars >= HELD_CHARS_MAX;
+    return this.#held.size >= HELD_MAX || this.#memory.room <= 0;
   }
 
   has(ref: string): boolean {
@@ -85,7 +89,7 @@ export class TaskOutcomes implements CommitPart {
     const held = { task, end, pending, commitAtMs: pending === null ? 0 : clock.elapsedMs() + HOLD_MS };
     this.#held.set(task.ref, held);
     this.#unsent.add(held);
-    this.#heldChars += charsOf(held);
+    this.#memory.bytes += charsOf(held);
   }
 
   /** Gives the scheduler an outcome. @returns null if it has it already */
@@ -114,7 +118,7 @@ export class TaskOutcomes implements CommitPart {
     if (held === undefined) return;
     this.#held.delete(ref);
     this.#unsent.delete(held);
-    this.#heldChars -= charsOf(held);
+    this.#memory.bytes -= charsOf(held);
   }
 
   forgetWhere(matches: (task: StoredTask) => boolean): void {

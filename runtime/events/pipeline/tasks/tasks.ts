@@ -30,6 +30,7 @@ import type { MainServices } from '../handler/main-calls.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SentTasks } from '../handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../handler/task-writes.ts';
+import type { StartGate } from '../memory/start-gate.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
 import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
@@ -47,6 +48,7 @@ interface TasksOptions {
   readonly timeoutMs: number;
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
+  readonly gate: StartGate;
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
   readonly hasStreamReader: (key: string) => boolean;

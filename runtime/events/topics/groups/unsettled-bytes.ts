@@ -8,8 +8,13 @@ import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 
 const COUNTED_BYTES_MIN = 512;
+/** An event is there as bytes, parsed, and as the handler's copy. */
+const COPIES = 3;
+/** Other users of the thread's budget do not say when they make room. */
+const RECHECK_MS = 250;
 /** A slow handler fills the budget too, so only a standstill is reported. */
 const REPORT_AFTER = { delayMs: 10_000, maxDelayMs: 3_600_000 };
 
@@ -19,7 +24,10 @@ export class UnsettledBytes {
   readonly #onRoom: () => void;
   /** By partition and offset. */
   readonly #sizes = new Map<number, Map<number, number>>();
+  readonly #memory = threadBudget.workAccount();
   #total = 0;
+  #isFull = false;
+  #recheck: NodeJS.Timeout | undefined;
   #report: NodeJS.Timeout | null = null;
   #reports = 0;
 
@@ -32,14 +40,14 @@ export class UnsettledBytes {
 
   /** The last event may have exceeded the budget. */
   get isFull(): boolean {
-    return this.#total >= this.#max;
+    return this.#isFull;
   }
 
   add(partition: number, offset: number, bytes: number): void {
     if (bytes < COUNTED_BYTES_MIN) return;
     const sizes = this.#sizes.get(partition) ?? new Map<number, number>();
     this.#sizes.set(partition, sizes.set(offset, bytes));
-    this.#total += bytes;
+    this.#count(bytes);
     if (this.isFull) this.#report ??= setTimeout(() => this.#reportStandstill(), this.#reportAfterMs).unref();
   }
 
@@ -63,9 +71,17 @@ export class UnsettledBytes {
     this.#release(bytes);
   }
 
+  #count(bytes: number): void {
+    this.#total += bytes;
+    this.#memory.bytes = COPIES * this.#total;
+    this.#isFull = this.#total >= this.#max || this.#memory.room <= 0;
+    clearTimeout(this.#recheck);
+    if (this.#isFull && this.#total < this.#max) this.#recheck = setTimeout(() => this.#release(0), RECHECK_MS).unref();
+  }
+
   #release(bytes: number): void {
     const wasFull = this.isFull;
-    this.#total -= bytes;
+    this.#count(-bytes);
     if (!wasFull || this.isFull) return;
     if (this.#report !== null) clearTimeout(this.#report);
     this.#report = null;
@@ -78,7 +94,8 @@ export class UnsettledBytes {
   }
 
   #reportStandstill(): void {
-    const held = `events that are running, waiting or parked take ${this.#total} bytes, and unsettledBytesMax is ${this.#max}`;
+    const limit = this.#total < this.#max ? 'the memory budget is used up' : `unsettledBytesMax is ${this.#max}`;
+    const held = `events that are running, waiting or parked take ${this.#total} bytes, and ${limit}`;
     this.#warn(`no further events were read for ${this.#reportAfterMs / 1000} seconds: ${held}`);
     this.#reports += 1;
   }

@@ -1,0 +1,59 @@
+import { MemoryBudget } from '../../../../core/kit/memory-budget.ts';
+import { heapLimitOf } from '../../../../runtime/kit/thread-memory.ts';
+import { assert, suite } from '../../../support/suite.ts';
+
+const t = suite('kit/memory-budget');
+
+/** Two caches have filled their 250 bytes. */
+function filled() {
+  const measured = { use: 0 };
+  const budget = new MemoryBudget(1000, () => measured.use);
+  const caches = [budget.cacheAccount(), budget.cacheAccount()];
+  const evicted: number[] = [];
+  const hold = (item: number) => caches[item % 2]?.hold(String(item), 50, () => evicted.push(item));
+  for (const item of [0, 1, 2, 3, 4]) hold(item);
+  return { budget, measured, caches, evicted, hold };
+}
+
+t('evicts the item that was unused longest, from whichever cache', () => {
+  const { evicted, hold } = filled();
+  for (const item of [0, 6]) hold(item);
+  assert.equal(evicted, [1]);
+});
+
+t('lets caches give way to work, and to memory that no estimate shows', () => {
+  const { budget, measured, evicted } = filled();
+  budget.workAccount().bytes = 250;
+  assert.equal(evicted, [0, 1]);
+  measured.use = 0.75;
+  budget.trim();
+  assert.equal(evicted, [0, 1, 2, 3]);
+});
+
+t('leaves an account its part while another is stuck with the whole budget', () => {
+  const { budget } = filled();
+  const [stuck, other] = [budget.workAccount(), budget.workAccount()];
+  stuck.bytes = stuck.room;
+  assert.equal([stuck.room, other.room], [0, 125]);
+});
+
+t('counts nothing for accounts that are closed, also if they are used later', () => {
+  const { budget, caches, hold } = filled();
+  const closing = new AbortController();
+  const work = budget.workAccount(Infinity, closing.signal);
+  work.bytes = 10;
+  closing.abort();
+  for (const cache of caches) cache.close();
+  work.bytes -= 10;
+  hold(7);
+  assert.equal([budget.workBytes, budget.cachedBytes], [0, 0]);
+});
+
+t("takes the heap's limit from the last flag, which also overrules a worker's", () => {
+  const mibOf = (flags: string, workerMiB?: number) =>
+    heapLimitOf({ flags, workerMiB, reportedBytes: 400 << 20 }) >> 20;
+  const twice = '--max-old-space-size=64 --max_old_space_size=256';
+  assert.equal([mibOf(twice), mibOf(twice, 32), mibOf('', 32), mibOf('--max-old-space-size=0')], [256, 256, 32, 380]);
+});
+
+t.run();
