@@ -360,6 +360,15 @@ export interface Subscription {
    * @returns a function that removes the listener
    */
   onAssigned?(listener: () => void): () => void;
+  /** For a group that lets work finish before a partition moves. If absent, a move aborts that work. */
+  readonly handovers?: {
+    /** From now on, a partition that has to move delivers nothing more, but stays assigned until `finish` has settled. */
+    onLeaving(finish: (partition: number) => Promise<void>): void;
+    /** Hands one of this member's partitions over to itself. */
+    restart(partition: number): void;
+    /** What the member waits for, or that it has no partitions. Null if neither applies. `status` shows it. */
+    notice(): string | null;
+  };
   /**
    * Identifies the latest seek (manual offset change) on one of this member's partitions. Delayed events stored before
    * that seek are cleared. 0, or an absent method, means that there has been no seek.
@@ -564,6 +573,13 @@ export interface ExternalTopic {
    * @param from  null starts at the end, as soon as the broker responds
    */
   follow(from: FollowPosition | null, signal: AbortSignal): AsyncIterable<FollowedPiece>;
+  /**
+   * Asks the broker for the topic's id and its number of partitions, and updates `partitionCount`. Waits while the broker is unavailable.
+   * Offer it only if keys are placed as by Kafka's default partitioner. If absent, keys don't move when the topic grows.
+   */
+  layout?(): Promise<{ readonly topicId: string; readonly partitions: number }>;
+  /** Adds partitions, up to this number. If absent, `events grow` refuses. */
+  grow?(partitions: number): Promise<void>;
   /** Joins a consumer group. The member closes with the propagator. */
   join(
     group: string,

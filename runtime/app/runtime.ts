@@ -671,7 +671,10 @@ export class Runtime extends Operations {
         const { openBrokerGroups } = await import('../events/topics/groups/broker-member.ts');
         const { BrokerLags } = await import('../events/topics/groups/broker-lags.ts');
         this.#brokerLags ??= new BrokerLags();
-        const groups = { ...openBrokerGroups(znodes, seams, signal), restore: restoreOf(config.ensemble) };
+        const groups = {
+          ...openBrokerGroups(znodes, seams, signal, processes?.forGroups),
+          restore: restoreOf(config.ensemble),
+        };
         return this.#brokerLags.watch(groups, seams.clock);
       },
       tree: clientTree({ connect: () => this.client() }),
@@ -867,7 +870,7 @@ export class Runtime extends Operations {
     if (how !== 'stop') this.#kafka?.close();
     const hasBegun = await Promise.race([this.#beginning, pause(BEGIN_GRACE_MS, false, { ref: false })]);
     // Other processes take over the generators while this one still handles its events.
-    await this.#processes?.leave();
+    await this.#processes?.resign();
     const isInTime = (await (how === 'drain' ? this.#pipelines?.drain() : ending)) ?? true;
     // The entry points close last: running handlers may use them, and callers wait there for their replies.
     await Promise.all(this.#entryPoints.map((entryPoint) => entryPoint.close()));
@@ -877,6 +880,8 @@ export class Runtime extends Operations {
     eventLog?.endGroups();
     await this.#externalTopics.endGroups();
     await this.#pipelines?.close();
+    // Only now: the others would take its partitions while their work still runs here.
+    await this.#processes?.leave();
     await this.#logObservers.finish();
     await this.#backup?.close();
     await eventLog?.close();

@@ -249,16 +249,19 @@ t('either cancels redriven events, whichever of them holds these', async () => {
   await eventually(() => total('cancelled') === cancelled + events.length, PATIENCE);
 });
 
-t('a key that a producer sends to every partition takes its state along, and status counts its moves', async () => {
-  const counts = () =>
-    Promise.all([first, second].map(async (one) => propertiesOf(await one.stateOf('visits', 'nomad')).count));
-  assert.is(total('splitKeys'), 0);
-  for (const partition of [0, 1, 2, 3]) {
-    await sendTo(partition, 'nomad');
-    await eventually(async () => (await counts()).every((count) => count === partition + 1), PATIENCE);
-  }
-  await eventually(() => total('splitKeys') === 3, PATIENCE);
-});
+t(
+  'a key that a producer sends to every partition keeps one state, and status counts the forwarded events',
+  async () => {
+    const counts = () =>
+      Promise.all([first, second].map(async (one) => propertiesOf(await one.stateOf('visits', 'nomad')).count));
+    assert.is(total('splitKeys'), 0);
+    for (const partition of [0, 1, 2, 3]) {
+      await sendTo(partition, 'nomad');
+      await eventually(async () => (await counts()).every((count) => count === partition + 1), PATIENCE);
+    }
+    await eventually(() => total('splitKeys') === 3, PATIENCE);
+  },
+);
 
 t('a timer waits for the backlog of its partition, which has the event that cancels it', async () => {
   await first.pipelines.pause('visits');

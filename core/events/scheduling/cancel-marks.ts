@@ -71,7 +71,8 @@ export function byPartition(mark: CancelMark): CancelMark[] {
     ...mark,
     name: `${mark.name}/${partition}`,
     partition: Number(partition),
-    ends: { [partition]: end },
+    // The key's home also has the events that other partitions have forwarded.
+    ends: Number(partition) === mark.partition ? mark.ends : { [partition]: end },
   }));
 }
 

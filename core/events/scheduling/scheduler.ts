@@ -127,6 +127,8 @@ export class Scheduler {
   readonly #parked = new Map<PendingEvent, Poison>();
   /** By stopped partition: how many parked events stop it, and the queues that wait for them. */
   readonly #stopped = new Map<number, { poisons: number; readonly queues: Set<KeyQueue> }>();
+  /** By partition that is about to move: what ends the holds of its queues. */
+  readonly #leaving = new Map<number, (() => void)[]>();
   #fair: FairQueues | null = null;
   #settings = DEFAULTS;
   #limiter = new AttemptLimiter(NO_LIMITS);
@@ -277,6 +279,7 @@ export class Scheduler {
     this.index.policy = this.#settings.index;
     this.unpark({});
     this.#endThrottling();
+    for (const holds of this.#leaving.values()) holds.length = 0;
     for (const queue of this.#queues.all()) {
       // The calls that outlasted their timeout have ended with their runner.
       queue.holds = 0;
@@ -580,6 +583,24 @@ export class Scheduler {
     return true;
   }
 
+  /** Nothing more of the partition starts, until it is dropped. */
+  leavePartition(partition: number): void {
+    if (!this.isLeaving(partition)) this.#leaving.set(partition, []);
+  }
+
+  isLeaving(partition: number): boolean {
+    return this.#leaving.has(partition);
+  }
+
+  /** Visits every queue. */
+  countIn(partition: number, status: 'running' | 'committing'): number {
+    let count = 0;
+    for (const { first, cursor } of this.counts[status] === 0 ? [] : this.#queues.all())
+      for (let at = first; at !== null && at !== cursor; at = at.next)
+        if (at.partition === partition && at.status === status) count += 1;
+    return count;
+  }
+
   /** Drops the events of a partition that was taken away or assigned again. Those that are out are finished when they come back. */
   dropPartition(partition: number): void {
     const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isInProgress;
@@ -596,6 +617,8 @@ export class Scheduler {
       for (const event of queue.events()) if (event.partition === partition) this.#discard(event, 'drop');
       this.#reschedule(queue);
     }
+    for (const release of this.#leaving.get(partition) ?? []) release();
+    this.#leaving.delete(partition);
   }
 
   /**
@@ -661,7 +684,7 @@ export class Scheduler {
         load: (queue, events, now) => this.#load(queue, events, now),
         unload: (queue, events) => this.#unload(queue, new Set(events)),
         store: (queue) => this.index.want(queue),
-        isStopped: (partition) => this.#stopped.has(partition),
+        isStopped: (partition) => this.#stopped.has(partition) || this.isLeaving(partition),
         willDrop: (delivery, { wallMs }) =>
           isExpired(timesOf(delivery.event), wallMs) || (this.marks.size > 0 && this.marks.cover(delivery)),
         isFull: () => this.storedBytes >= storedBytesMax,
@@ -868,6 +891,8 @@ export class Scheduler {
       if (this.#fair !== null) return false;
     }
     if (next?.status !== 'queued' || this.#isStopped(next)) return false;
+    if (this.#leaving.size > 0) this.#leaving.get(next.partition)?.push(this.hold(next));
+    if (queue.holds > 0) return false;
     if (this.#limiter.roomOf(queue.key, now.elapsedMs) > 0) return true;
     this.#counts.move(next, 'throttle');
     this.#due.add(now.wallMs + this.#limiter.nextMsOf(queue.key, now.elapsedMs) - now.elapsedMs, next);

@@ -55,6 +55,8 @@ export interface StallFacts {
   readonly running: number;
   /** Keys that wait for a slot. */
   readonly ready: number;
+  /** What the load of partitions waits for, other than the store. */
+  readonly loadCause?: string | null;
   readonly hasRoom: boolean;
   readonly counts: { readonly retrying: number; readonly delayed: number; readonly parked: number };
   /** Why waiting events cannot move to the index; null: they can. */
@@ -70,7 +72,10 @@ export function stallOf(facts: StallFacts): Stall | null {
   if (facts.rebuild?.reason != null)
     return { cause: 'loading', detail: `it is rebuilding its store of keys${share}: ${facts.rebuild.reason}` };
   if (loadingMs >= STALL_MS)
-    return { cause: 'loading', detail: `it has been reading its state for ${seconds(loadingMs)}${share}` };
+    return {
+      cause: 'loading',
+      detail: facts.loadCause ?? `it has been reading its state for ${seconds(loadingMs)}${share}`,
+    };
   if (committingMs >= STALL_MS) {
     const why =
       facts.commitProblem ?? facts.blockProblem ?? 'the ensemble or a broker is unavailable, or a disk is full';

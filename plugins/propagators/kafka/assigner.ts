@@ -1,17 +1,71 @@
-/** Assigns partitions within a group. The client's own assigner ignores which topic a member reads, and one group may read several. */
+/**
+ * Assigns partitions within a group: evenly, and with as few moves as possible. The client's own assigner is not sticky, and ignores which
+ * topic a member reads, although one group may read several.
+ */
 
 import type { GroupPartitionsAssigner } from '@platformatic/kafka';
 
-/** The partitions of each topic go in turn to the members that read it. */
+/** What a member says when it joins. */
+interface Claim {
+  /** Its last assignment. */
+  readonly partitions: readonly number[];
+  /** How many partitions it knows of. The leader's metadata may be older. */
+  readonly count: number;
+}
+
+const COUNT_MAX = 65_536;
+
+/** The name is that of earlier releases, so that they can share a group during a deploy. */
+export function protocolOf(claim: () => Claim) {
+  return {
+    name: 'roundrobin',
+    version: 1,
+    get metadata(): string {
+      return JSON.stringify(claim());
+    },
+  };
+}
+
 export const assignBySubscription: GroupPartitionsAssigner = (_own, members, _topics, metadata) => {
-  const all = [...members];
-  return all.map(([memberId, { topics = [] }]) => {
-    const assignments = topics.map((topic) => {
-      const readers = all.flatMap(([id, member]) => (member.topics?.includes(topic) ? [id] : []));
-      const indexes = Array.from({ length: metadata.topics.get(topic)?.partitionsCount ?? 0 }, (_, index) => index);
-      const partitions = indexes.filter((index) => readers[index % readers.length] === memberId);
-      return [topic, { topic, partitions }] as const;
-    });
-    return { memberId, assignments: new Map(assignments) };
-  });
+  const all = [...members].sort(([a], [b]) => (a < b ? -1 : 1));
+  const assigned = all.map(([memberId]) => ({ memberId, assignments: new Map() }));
+  for (const topic of new Set(all.flatMap(([, { topics = [] }]) => topics))) {
+    const readers = all.filter(([, { topics }]) => topics?.includes(topic));
+    const claims = new Map(readers.map(([id, member]) => [id, claimIn(member.metadata)]));
+    const shares = share(claims, metadata.topics.get(topic)?.partitionsCount ?? 0);
+    for (const { memberId, assignments } of assigned)
+      if (shares.has(memberId)) assignments.set(topic, { topic, partitions: shares.get(memberId) });
+  }
+  return assigned;
 };
+
+/** Members that had more get the larger shares. */
+function share(claims: ReadonlyMap<string, Claim>, known: number): ReadonlyMap<string, readonly number[]> {
+  const count = Math.max(known, ...Array.from(claims.values(), (claim) => claim.count));
+  const free = new Set(Array.from({ length: count }, (_, partition) => partition));
+  const shares = [...claims]
+    .sort(([, a], [, b]) => b.partitions.length - a.partitions.length)
+    .map(([id, { partitions }], at) => ({
+      id,
+      had: partitions,
+      size: Math.ceil((count - at) / claims.size),
+      has: new Set<number>(),
+    }));
+  const fill = ({ size, has }: (typeof shares)[number], from: Iterable<number>): void => {
+    for (const partition of from) if (has.size < size && free.delete(partition)) has.add(partition);
+  };
+  for (const one of shares) fill(one, one.had);
+  for (const one of shares) fill(one, free);
+  return new Map(shares.map(({ id, has }) => [id, [...has]]));
+}
+
+/** Earlier releases and other programs claim nothing. */
+function claimIn(metadata: Buffer | string | undefined): Claim {
+  try {
+    const { partitions, count } = JSON.parse(String(metadata));
+    if (Array.isArray(partitions) && Number.isInteger(count) && count <= COUNT_MAX) return { partitions, count };
+  } catch {
+    // not JSON
+  }
+  return { partitions: [], count: 0 };
+}

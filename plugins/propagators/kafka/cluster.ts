@@ -20,6 +20,9 @@ const BACKOFF = { delayMs: 5, maxDelayMs: 2000 };
 /** Shorter waits are not reported: a leader that moves is ordinary. */
 const REPORT_MS = 1000;
 
+/** For `layout`: how soon new partitions, or the new id of a topic that was created again, are noticed. */
+export const RECENT = { metadataMaxAge: 1000 };
+
 /** Advice for each Kafka error that means a rejection. */
 const REFUSALS: Readonly<Record<string, string>> = {
   SASL_AUTHENTICATION_FAILED: 'check username and password, or the token, in the option sasl',
@@ -86,6 +89,8 @@ export class KafkaCluster {
   #hasStarted = false;
   /** As last seen. */
   topicId = '';
+  /** The most that a broker has reported for this topic id. Null before the first response. */
+  partitionCount: number | null = null;
 
   constructor(options: KafkaOptions, context: StepContext, { decompress }: Pick<BrokerGroups, 'decompress'>) {
     this.topic = context.topic;
@@ -108,11 +113,12 @@ export class KafkaCluster {
   }
 
   /** The partitions and their leaders. @param age  default: up to ten seconds */
-  async layout(age: { readonly metadataMaxAge?: number } = {}): Promise<TopicLayout> {
+  async layout(age: { readonly metadataMaxAge?: number; readonly forceUpdate?: boolean } = {}): Promise<TopicLayout> {
     const { topic } = this;
     const metadata = await this.#client.metadata({ topics: [topic], ...age });
     const found = metadata.topics.get(topic);
     if (found === undefined) throw new Error(`Kafka returned nothing about topic ${topic}`);
+    this.partitionCount = Math.max(found.partitions.length, found.id === this.topicId ? (this.partitionCount ?? 0) : 0);
     this.topicId = found.id;
     return { cluster: metadata.id, topicId: found.id, partitions: found.partitions };
   }
@@ -123,6 +129,19 @@ export class KafkaCluster {
       .createTopics({ topics: [this.topic], partitions: partitions ?? -1, replicas: replicas ?? -1, configs })
       .catch((error: unknown) => {
         if (kafkaCode(error) !== 'TOPIC_ALREADY_EXISTS') throw error;
+      });
+    this.#client.clearMetadata();
+  }
+
+  /** @throws KafkaRefusal */
+  async addPartitions(count: number): Promise<void> {
+    await this.#client
+      .createPartitions({ topics: [{ name: this.topic, count, assignments: null }] })
+      .catch((error: unknown) => {
+        const isForbidden = kafkaCode(error) === 'TOPIC_AUTHORIZATION_FAILED';
+        throw this.refusal(
+          `cannot grow: ${isForbidden ? "allow the user to alter the topic, or use Kafka's tools" : reasonOf(error)}`,
+        );
       });
     this.#client.clearMetadata();
   }

@@ -3,11 +3,11 @@
  * lag. The group's offsets are in znodes (`BrokerGroups`), and are copied to Kafka for its tools.
  */
 
-import type { Consumer, describeGroupsV5, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
+import type { Admin, Consumer, describeGroupsV5, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
 import type { BrokerGroups, BrokerMember, ExternalMember, TopicPlace } from 'threadkeeper/plugin';
-import { assignBySubscription } from './assigner.ts';
+import { assignBySubscription, protocolOf } from './assigner.ts';
 import { callBroker } from './client.ts';
-import { type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
+import { type KafkaCluster, leadersOf, RECENT, type TopicLayout } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
 import { PartitionReader, SILENT_MS } from './partition-reader.ts';
 import { offsetsAt, offsetsAtPlace } from './reading.ts';
@@ -54,6 +54,11 @@ class GroupSupply {
   #data = '';
   /** The partition count when it joined. */
   #partitions = 0;
+  /** Later partitions were added while it was a member. */
+  #firstPartitions = 0;
+  #assigned: readonly number[] = [];
+  /** A broker serves a connection's requests one by one, so on the member's own, a rebalance would hold up all reading. */
+  readonly #fetcher: Admin;
   /** Null until it has joined. */
   #consumer: Consumer | null = null;
   /** After a failure the member joins with its old id. Otherwise the group would wait until that one's session ends. */
@@ -67,6 +72,7 @@ class GroupSupply {
   constructor(cluster: KafkaCluster, groups: BrokerGroups, options: GroupOptions) {
     this.#cluster = cluster;
     this.#options = options;
+    this.#fetcher = cluster.clients.admin();
     this.#isRestored = groups.restore != null;
     const { group, whenOpen } = options;
     this.member = groups.join({
@@ -107,6 +113,7 @@ class GroupSupply {
 
   async #run({ cluster, topicId, partitions }: TopicLayout): Promise<void> {
     this.#partitions = partitions.length;
+    this.#firstPartitions = partitions.length;
     this.#data = `${cluster}/${topicId}`;
     const stop = this.#cluster.context.neighbours?.onGone((id) => {
       // If this fails, Kafka removes them when their sessions end.
@@ -144,7 +151,11 @@ class GroupSupply {
     const layout = await this.#cluster.layout();
     // A partition without a leader can start at 0 without holding up the others. Other places cannot be guessed.
     const asked = partitions.filter((partition) => from !== 'start' || layout.partitions[partition]?.leader !== -1);
-    const found = await offsetsAtPlace(this.#cluster, asked, from);
+    const found = await offsetsAtPlace(
+      this.#cluster,
+      asked.filter((partition) => partition < this.#firstPartitions),
+      from,
+    );
     return new Map([...first, ...found, ...committed.map(({ partition, offset }) => [partition, offset] as const)]);
   }
 
@@ -184,6 +195,7 @@ class GroupSupply {
       heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
       partitionAssigner: assignBySubscription,
+      protocols: [protocolOf(() => ({ partitions: this.#assigned, count: this.#partitions }))],
     });
     this.#consumer = consumer;
     [consumer.memberId, this.#memberId] = [this.#memberId, null];
@@ -191,6 +203,7 @@ class GroupSupply {
     consumer.on('consumer:group:join', ({ assignments = [] }) => {
       if (this.#consumer !== consumer) return;
       const partitions = assignments.flatMap((one) => (one.topic === topic ? one.partitions : []));
+      this.#assigned = partitions;
       this.member.assign(partitions).catch((error: unknown) => this.#onFailure(error));
     });
     const joinAgain = (): void => {
@@ -206,29 +219,28 @@ class GroupSupply {
   async #read(): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
-      if (this.#joining !== null) await this.#joining;
-      else await this.#readOnce(await this.#withRetries(() => this.#cluster.layout()));
+      await this.#readOnce(await this.#withRetries(() => this.#cluster.layout(RECENT)));
     }
   }
 
   async #readOnce(layout: TopicLayout): Promise<void> {
     const data = `${layout.cluster}/${layout.topicId}`;
-    if (data !== this.#data) {
+    const isRecreated = data !== this.#data;
+    if (isRecreated) {
       this.#cluster.context.log.warn(`topic ${this.#cluster.topic} was created again, and is read from its start`);
       this.#isRecreated = true;
       await this.member.assign([]);
       this.#data = data;
       this.#untold.clear();
-    } else if (layout.partitions.length === this.#partitions) {
-      const consumer = this.#consumer;
-      // Over the member's own connection, so that other requests do not wait for a slow answer.
-      if (consumer !== null) this.#reader.fetch((...request) => callBroker(consumer, ...request), layout);
+    } else if (layout.partitions.length <= this.#partitions) {
+      this.#reader.fetch((...request) => callBroker(this.#fetcher, ...request), layout);
       if (!this.#closing.signal.aborted) await new Promise<void>((resolve) => (this.#wake = resolve));
       return;
     }
     // Kafka assigns new partitions only when a member joins.
+    await this.#joining;
     this.#partitions = layout.partitions.length;
-    await this.#join();
+    await this.#join(isRecreated ? 'new member' : 'same member');
   }
 
   async #keepWaking(): Promise<void> {
@@ -336,7 +348,7 @@ class GroupSupply {
   async #close(): Promise<void> {
     this.#closing.abort(new Error(`group ${this.#options.group} was left`));
     await this.#tell();
-    await this.#leave();
+    await Promise.all([this.#leave(), this.#fetcher.close().catch(() => {})]);
     this.#options.onClosed();
   }
 }

@@ -12,7 +12,7 @@ const RETRY_MS = 400;
 const RESPONDED = Number.POSITIVE_INFINITY;
 /** Shorter failures are not reported: a leader that moves is ordinary. */
 const REPORT_MS = 1000;
-/** A request without a response is reported after this time. It may wait for a rebalance, which waits for a dead member's session. */
+/** A request without a response is reported after this time. A join may wait for a rebalance, which waits for a dead member's session. */
 export const SILENT_MS = 20_000;
 
 interface Failure {

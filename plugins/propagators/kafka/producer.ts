@@ -13,7 +13,7 @@ import {
   NumericMap,
 } from '@platformatic/kafka';
 import { type CloudEvent, Partitioner, recordToWrite, SerialQueues } from 'threadkeeper/plugin';
-import { type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
+import { type KafkaCluster, KafkaRefusal, kafkaCode, RECENT } from './cluster.ts';
 import { ProduceRequests, type ProducerIdentity, type Sender } from './produce-requests.ts';
 
 const NO_PRODUCER = -1n;
@@ -95,7 +95,7 @@ export class KafkaWriter {
       const fault = this.faultOf(event);
       if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
     }
-    const { partitions } = await this.#cluster.layout();
+    const { partitions } = await this.#cluster.layout(RECENT);
     if (partitions.length !== this.#partitioner.partitions) this.#partitioner = new Partitioner(partitions.length);
     const now = BigInt(this.#cluster.context.clock.now());
     return events.map((event) => {

@@ -68,6 +68,14 @@ class KafkaTopic implements Propagator {
   readonly external: ExternalTopic = {
     end: () => this.#followers.end(),
     follow: (from, signal) => this.#followers.follow(from, signal),
+    layout: async () => {
+      await this.#whenOpen;
+      const { topicId } = await this.#cluster.withRetries('the topic', () =>
+        this.#cluster.layout({ forceUpdate: true }),
+      );
+      return { topicId, partitions: this.partitionCount() ?? 1 };
+    },
+    grow: (partitions) => this.#cluster.addPartitions(partitions),
     // A program may take any number of events before it settles one.
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
@@ -85,7 +93,6 @@ class KafkaTopic implements Propagator {
   readonly #subscriptions = new Set<Subscription>();
   /** Events get their partitions in the order of the calls. */
   readonly #publishes = new SerialQueue();
-  #partitionCount: number | null = null;
 
   constructor(options: KafkaOptions, context: StepContext, groups: BrokerGroups) {
     this.#options = options;
@@ -97,12 +104,7 @@ class KafkaTopic implements Propagator {
       onFailure = resolve;
     });
     this.#whenOpen = this.#cluster.withRetries('the topic', () => this.#open(), { onFailure });
-    this.#whenOpen.then(
-      ({ partitions }) => {
-        this.#partitionCount = [...partitions.keys()].length;
-      },
-      () => {}, // reported by `opened`, and to every user of the topic
-    );
+    this.#whenOpen.catch(() => {}); // reported by `opened`, and to every user of the topic
     this.opened = Promise.race([this.#whenOpen, firstFailure]);
     this.#writer = new KafkaWriter(this.#cluster, options);
     this.#producer = new IdempotentProducer(this.#cluster, this.#writer);
@@ -165,7 +167,7 @@ class KafkaTopic implements Propagator {
   }
 
   partitionCount(): number | null {
-    return this.#partitionCount;
+    return this.#cluster.partitionCount;
   }
 
   subscribe(group: string, from: 'start' | 'end' = this.#options.from): Subscription {

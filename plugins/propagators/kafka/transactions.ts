@@ -20,7 +20,7 @@ import {
   type ZnodeAccess,
   type ZnodeOp,
 } from 'threadkeeper/plugin';
-import { type KafkaCluster, kafkaCode, type TopicLayout } from './cluster.ts';
+import { type KafkaCluster, kafkaCode, RECENT, type TopicLayout } from './cluster.ts';
 import type { ProducerIdentity } from './produce-requests.ts';
 import {
   type KafkaWriter,
@@ -37,8 +37,6 @@ const OPEN_MS = 15_000;
 const LOOK_MS = 10_000;
 const READ_BYTES = 4 << 20;
 const READ_WAIT_MS = 100;
-/** Writes name their topic, and so succeed in one that was created again. Only fresh metadata shows its new id. */
-const TOPIC_ID_AGE = { metadataMaxAge: 1000 };
 
 /** The transaction has ended, one way or the other, or its producer has begun another. */
 const ENDED = new Set([
@@ -332,9 +330,9 @@ export class KafkaTransactions {
     }
   }
 
-  /** Other processes look for it under the topic's present id. */
+  /** Other processes look for it under the topic's present id. Writes name their topic, so they don't show that it was created again. */
   async #ownRecord(signal: AbortSignal): Promise<KnownRecord> {
-    const layout = await this.#cluster.withRetries('a transaction', () => this.#cluster.layout(TOPIC_ID_AGE), {
+    const layout = await this.#cluster.withRetries('a transaction', () => this.#cluster.layout(RECENT), {
       signal,
     });
     const path = `${directoryOf(layout)}/${this.#transactionalId}`;

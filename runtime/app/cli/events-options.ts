@@ -61,7 +61,7 @@ function declareReading(events: Command, run: RunCommand): void {
     run(async () => (await import('./events/topics.ts')).printTopics),
   );
   askingCommand(events, 'grow', 'add partitions to a topic while it is in use; you cannot undo this')
-    .argument('<TOPIC>', 'a topic of the event log')
+    .argument('<TOPIC>', 'a topic of the event log, or one on Kafka')
     .requiredOption('--partitions <N>', 'the new total', wholeNumber({ min: 1, max: TOPIC_PARTITIONS_MAX }))
     .addHelpText('after', examples('threadkeeper events grow orders --partitions 16'))
     .action(run(async () => (await import('./events/topics.ts')).growTopic));
@@ -112,11 +112,17 @@ function declareMove(events: Command, run: RunCommand): void {
     .addOption(new Option('--to <ADDRESS>', address).argParser(kafkaAddress).conflicts('from'))
     .addOption(new Option('--from <ADDRESS>', 'the address to copy from, in the same form').argParser(kafkaAddress))
     .option('--registry <URL>', 'with --all: copy the schemas to this registry, or from it')
+    .option(
+      '--partitions <N>',
+      'with --all --to: first grow the topics that pipelines read, so that N processes can share them',
+      wholeNumber({ min: 1, max: TOPIC_PARTITIONS_MAX }),
+    )
     .addOption(
       new Option('--abort', 'give up a move of all topics, and continue on the old side').conflicts([
         'to',
         'from',
         'registry',
+        'partitions',
       ]),
     )
     .addHelpText(

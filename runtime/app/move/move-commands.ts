@@ -18,6 +18,7 @@ import {
   topicsWhere,
 } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
+import { isReader } from '../../../core/events/plan/config-shape.ts';
 import { OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
 import { type KafkaAddress, parseKafkaAddress } from '../../events/move/kafka-address.ts';
 import {
@@ -50,12 +51,16 @@ interface CommandContext extends MoveContext {
 interface AllRequest extends Omit<MoveRequest, 'topic'> {
   /** The URL of a schema registry beside Kafka; null: the schemas stay in the ensemble. */
   readonly registry: string | null;
+  /** To Kafka: the topics that pipelines read first grow to at least so many partitions. */
+  readonly partitions?: number | null;
 }
 
 export interface AllMoved {
   readonly type: 'moved';
   /** `isConfigured`: the configuration names it, or a pipeline has created it. */
   readonly topics: readonly (MoveReport & { readonly topic: string; readonly isConfigured: boolean })[];
+  /** The topics that pipelines read. Each of their partitions can feed one process. */
+  readonly read: readonly string[];
   /** Null: no registry was named. */
   readonly schemas: CopyReport | null;
   /** The versions in the ensemble's registry. */
@@ -122,6 +127,7 @@ class MoveOfAll {
 
   async *run(): AsyncGenerator<AllProgress | AllMoved> {
     await this.#checkRequest();
+    if (this.#to === 'kafka') await this.#grow(this.#request.partitions ?? 1);
     yield* this.#addTopics(() => this.#copySchemas());
     yield* this.#copy();
     // A first dead letter may create its topic while the pipelines drain.
@@ -135,7 +141,7 @@ class MoveOfAll {
     const { pipelines, places } = this.#context;
     const here = await (await pipelines.registry())('GET', '/schemas');
     const schemasHere = Array.isArray(here) ? here.length : 0;
-    yield { type: 'moved', topics, schemas, schemasHere, origin: places.origin, keys: this.#keys() };
+    yield { type: 'moved', topics, read: this.#read, schemas, schemasHere, origin: places.origin, keys: this.#keys() };
   }
 
   async close(): Promise<void> {
@@ -156,6 +162,27 @@ class MoveOfAll {
       throw new RangeError(`topic ${opposite} is in a move the other way: finish that, or run events move --abort`);
     if ((await log.znodes.children(PROCESSES_PATH)).length > 0)
       throw new RangeError('other processes run pipelines on this ensemble: stop them first');
+  }
+
+  get #read(): readonly string[] {
+    return [...new Set(this.#context.pipelines.config.pipelines.filter(isReader).map(({ topic }) => topic))];
+  }
+
+  /** Here and not in Kafka, because the event log can pause its writers, and both sides stay the same. */
+  async #grow(partitions: number): Promise<void> {
+    const { log, places } = this.#context;
+    const small: string[] = [];
+    for (const topic of await this.#topics(await places.read())) {
+      if (!this.#read.includes(topic) || (await log.openTopic(topic)).settings.partitions >= partitions) continue;
+      const route = await routeToKafka({ topic, address: this.#address, log });
+      await route.close();
+      if (route.targetPartitions > 0 && route.targetPartitions !== partitions)
+        throw new RangeError(
+          `topic ${topic} is in Kafka already, with ${route.targetPartitions} partitions: move without --partitions, and run events grow after the restart`,
+        );
+      small.push(topic);
+    }
+    for (const topic of small) await log.growTopic(topic, partitions);
   }
 
   /**

@@ -152,6 +152,7 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
   const findings: Finding[] = [];
   if (facts.lateTimers !== null && state !== 'paused') findings.push(warn('Timers late', facts.lateTimers.detail));
   if (facts.memoryProblem !== undefined) findings.push(warn('Low on memory', facts.memoryProblem));
+  if (facts.partitionProblem !== undefined) findings.push(warn('Waiting for partitions', facts.partitionProblem));
   if (facts.readAheadProblem !== undefined) findings.push(warn('Not reading ahead', facts.readAheadProblem));
   for (const { heldBy, detail } of facts.limiters ?? [])
     if (heldBy === 'paused' || heldBy === 'missing') findings.push(warn(`Limiter ${heldBy}`, detail ?? ''));

@@ -82,6 +82,7 @@ export function stallLines(
     tenants = [],
     readAheadProblem,
     memoryProblem,
+    partitionProblem,
     tasks,
     limiters = [],
   }: PipelineStatus,
@@ -96,6 +97,7 @@ export function stallLines(
   if (tasks?.lastRetry) lines.push(`${name}${where}: ${tasks.lastRetry.detail}`);
   for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
   if (memoryProblem !== undefined) lines.push(`${name}${where}: ${memoryProblem}`);
+  if (partitionProblem !== undefined) lines.push(`${name}${where}: ${partitionProblem}`);
   if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
   for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
   if (failedKeys > 0)

@@ -64,6 +64,7 @@ export class Membership {
   /** Paths of processes whose znodes are being removed. */
   readonly #clearing = new Set<string>();
   #elections: GeneratorElections | null = null;
+  #stopping: Promise<unknown> | null = null;
   readonly #writes = new SerialQueue();
 
   constructor({ client, name, id, sealer, respond, closing, warn, onGone }: MembershipOptions) {
@@ -123,11 +124,16 @@ export class Membership {
       .catch((error: unknown) => this.#warn(error));
   }
 
+  /** Idempotent. A generator may be waiting for a full topic or for the ensemble. It gives up when the session ends. */
+  async stopGenerators(): Promise<void> {
+    this.#stopping ??= Promise.race([this.#elections?.close(), pause(LEAVE_WITHIN_MS, null, { ref: false })]);
+    await this.#stopping;
+  }
+
   /** Stops the generators first, so that others take them over immediately. */
   async end(): Promise<void> {
     const left = this.#elections?.close();
-    // A generator may be waiting for a full topic or for the ensemble. Without the session it gives up.
-    await Promise.race([left, pause(LEAVE_WITHIN_MS, null, { ref: false })]);
+    await this.stopGenerators();
     await this.#listed.close();
     await this.client.close();
     await left;

@@ -18,6 +18,7 @@ import { PAUSED_PATH } from '../../events/pipeline/lifecycle/pauses.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { seedZnodes } from '../../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import type { GroupProcesses } from '../../events/topics/groups/previous-owners.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
@@ -28,7 +29,7 @@ import type { LiveConfig } from '../live-config/live-config.ts';
 import { generatorName } from './generator-elections.ts';
 import { Membership, type SharedWork, sessionEnd, takeName } from './membership.ts';
 import { CALLS_PATH, type ProcessCalls, type Respond } from './process-calls.ts';
-import { machineName, makeProcessId, ownFacts, PROCESSES_PATH } from './process-facts.ts';
+import { machineName, makeProcessId, ownFacts, PROCESSES_PATH, parseFacts } from './process-facts.ts';
 import { Sealer } from './sealing.ts';
 
 /** After this time without a heartbeat, other processes take over. */
@@ -61,6 +62,7 @@ export class Processes {
   readonly #standbySince = new Map<string, number>();
   readonly #goneListeners = new Set<(id: string) => void>();
   #name: string;
+  #hasResigned = false;
   #pipelines: Pipelines | null = null;
   #work: SharedWork | null = null;
   #membership: Membership | null = null;
@@ -81,6 +83,10 @@ export class Processes {
       },
     };
     return { process: this.#name, machine: this.#machine, neighbours };
+  }
+
+  get forGroups(): GroupProcesses {
+    return { ownId: this.#id, readIds: readProcessIds };
   }
 
   /** Resolves once the others can see this process. @throws the signal's reason; EnsembleError NO_AUTH … */
@@ -127,7 +133,14 @@ export class Processes {
     return this.#present.calls;
   }
 
-  /** Stops the generators, so that others take them over immediately, and leaves. Idempotent. */
+  /** Stops the generators, so that others take them over immediately. It remains a member. */
+  async resign(): Promise<void> {
+    this.#hasResigned = true;
+    await this.#membership?.stopGenerators();
+    this.update();
+  }
+
+  /** Idempotent. */
   async leave(): Promise<void> {
     this.#closing.abort(new Error('the process leaves'));
     for (const timer of this.#unable.values()) clearTimeout(timer);
@@ -143,7 +156,7 @@ export class Processes {
   get #generators(): readonly string[] {
     return [...(this.#pipelines?.sharedGenerators ?? [])]
       .map(([pipeline, instances]) => generatorName(pipeline, instances === 'one' ? null : this.#machine))
-      .filter((generator) => !this.#unable.has(generator));
+      .filter((generator) => !this.#hasResigned && !this.#unable.has(generator));
   }
 
   /** Joins again whenever a session ends. */
@@ -215,3 +228,10 @@ export class Processes {
     this.#options.log('warn', text);
   }
 }
+
+/** Reads the znodes, because a membership's list may still be incomplete. */
+const readProcessIds: GroupProcesses['readIds'] = async (znodes) => {
+  const names = await znodes.children(PROCESSES_PATH);
+  const found = await Promise.all(names.map((name) => znodes.read(`${PROCESSES_PATH}/${name}`)));
+  return names.flatMap((name, at) => parseFacts(name, found[at]?.data ?? null)?.id ?? []);
+};

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type EventQuery, matchesQuery, QUERY_FIELDS } from '../../../core/events/envelope/event-query.ts';
 import { recordToWrite } from '../../../core/events/envelope/passed-record.ts';
 import { shownRecord } from '../../../core/events/envelope/shown-record.ts';
+import { isLogClosed } from '../../../core/events/move/topic-moves.ts';
 import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
 import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
@@ -132,6 +133,11 @@ export const EVENT_REQUESTS = {
     host.publish(params.topic, params.events),
   ),
   'events.grow': answered('change', { topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
+    const { pipelines, places } = host;
+    if (pipelines.externalTopic(topic) !== undefined) return await pipelines.growExternalTopic(topic, partitions);
+    const move = (await places.read()).get(topic);
+    if (move !== undefined && isLogClosed(move))
+      throw new RangeError(`topic ${topic} has moved to ${move.address}: grow it once a pipeline runs with it there`);
     await (await host.eventLog()).growTopic(topic, partitions);
     return { topic, partitions };
   }),
@@ -162,7 +168,7 @@ export const EVENT_REQUESTS = {
   ),
   'events.moveAll': streamed(
     'privileged',
-    { direction: oneOf(['to', 'from']), address: text(), registry: optional(text()) },
+    { direction: oneOf(['to', 'from']), address: text(), registry: optional(text()), partitions: optional(count()) },
     async function* (move, { host, signal }) {
       yield* (await import('../move/move-commands.ts')).moveAll(move, await moveContext(host, signal));
     },

@@ -366,6 +366,11 @@ export class Pipelines {
     return this.#running.services.topics.get(topic)?.propagator.external;
   }
 
+  /** @internal Adds partitions to a topic at an external broker. */
+  async growExternalTopic(topic: string, partitions: number): Promise<void> {
+    await (await import('./maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions);
+  }
+
   /** Returns null if the topic has no configured schema. @internal */
   schemaOf(topic: string): TopicSchema | null {
     return this.#running.services.topics.get(topic)?.schema ?? null;

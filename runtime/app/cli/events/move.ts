@@ -15,12 +15,13 @@ interface MoveFlags extends AskFlags {
   readonly all: boolean;
   readonly abort?: boolean;
   readonly registry?: string;
+  readonly partitions?: number;
 }
 
 const KEEPS_HANDLED = 'keepHandledMs does not apply on Kafka: remove it, and set retentionMs to delete old events';
 
 export async function moveEvents(topic: string | undefined, flags: MoveFlags): Promise<number> {
-  const { clientPort, json, to, from, registry } = flags;
+  const { clientPort, json, to, from, registry, partitions } = flags;
   const fault = usageFault(topic, flags);
   if (fault !== null) {
     console.error(`threadkeeper: ${fault}`);
@@ -38,18 +39,26 @@ export async function moveEvents(topic: string | undefined, flags: MoveFlags): P
       return print({ topics }, [topics.length === 0 ? nothing : `back on the old side: ${topics.join(', ')}`]);
     }
     if (topic === undefined) {
-      const moved = await lastOf<AllMoved>(askStream(client, 'events.moveAll', { ...move, registry }));
+      const moved = await lastOf<AllMoved>(askStream(client, 'events.moveAll', { ...move, registry, partitions }));
       return print(moved, allLines(moved, move));
     }
     const report = await lastOf<FinishedMove>(askStream(client, 'events.move', { topic, ...move }));
-    return print(report, [...reportLines(report), nextStep(topic, move.address, report, move.direction)]);
+    const room =
+      to !== undefined && report.groups.length > 0
+        ? [roomLine({ ...report, topic: parseKafkaAddress(to).topic ?? topic })]
+        : [];
+    return print(report, [...reportLines(report), ...room, nextStep(topic, move.address, report, move.direction)]);
   });
 }
 
-function usageFault(topic: string | undefined, { all, abort, to, from, registry }: MoveFlags): string | null {
+function usageFault(
+  topic: string | undefined,
+  { all, abort, to, from, registry, partitions }: MoveFlags,
+): string | null {
   if (abort === true) return topic === undefined ? null : 'expected no topic with --abort';
   if (all === (topic !== undefined)) return 'expected either --all or a topic';
   if ((to ?? from) === undefined) return 'expected --to or --from with the address of Kafka';
+  if (partitions !== undefined && !(all && to !== undefined)) return 'expected --all and --to with --partitions';
   if (registry === undefined) return null;
   if (!all) return 'expected --all with --registry; events move-schemas copies only schemas';
   const isUrl = /^https?:\/\//i.test(registry) && URL.canParse(registry);
@@ -71,7 +80,7 @@ async function lastOf<Report extends FinishedMove | AllMoved>(
 }
 
 function allLines(
-  { topics, schemas, schemasHere, origin, keys }: AllMoved,
+  { topics, read = [], schemas, schemasHere, origin, keys }: AllMoved,
   { direction, address }: Omit<MoveRequest, 'topic'>,
 ): readonly string[] {
   if (topics.length === 0) return [`no topic is left to move ${direction} Kafka`];
@@ -92,6 +101,7 @@ function allLines(
   if (schemas !== null) notes.push(`${schemas.versions} versions of schemas have the same ids in both registries`);
   else if (schemasHere > 0)
     notes.push(`${schemasHere} versions of schemas stay in the ensemble's registry, and still apply`);
+  if (direction === 'to') notes.push(...topics.filter(({ topic }) => read.includes(topic)).map(roomLine));
   const value = JSON.stringify(direction === 'to' ? kafkaPropagator(address) : 'log');
   const names = keys.map((key) => (key === 'propagator' ? '"propagator"' : key)).join(', ') || '"propagator"';
   return [
@@ -100,6 +110,14 @@ function allLines(
     'the old side is paused and refuses new events; events move --abort returns to it',
     `last step: in ${origin}, set ${names} to ${value}, and restart`,
   ];
+}
+
+function roomLine({ topic, partitions }: { readonly topic: string; readonly partitions: number }): string {
+  const room =
+    partitions === 1
+      ? '1 partition, so it can feed only 1 process'
+      : `${partitions} partitions, so it can feed up to ${partitions} processes`;
+  return `${topic} has ${room}; for more, run "threadkeeper events grow ${topic} --partitions N" after the restart`;
 }
 
 function kafkaPropagator(address: string) {

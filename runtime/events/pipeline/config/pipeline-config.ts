@@ -82,7 +82,7 @@ export const HANDLING_SETTINGS = {
   stateMiB: whole(1, 65_536, 1024),
   /** With `limits.perTenant` or `priorities`: size limit for the events that are read ahead into the index. Beyond it, events wait in their topic. */
   backlogMiB: whole(1, 1_048_576, 4096),
-  /** How long a shutdown waits for running handlers before it aborts their signals. */
+  /** How long a shutdown or a rebalance waits for running handlers before it aborts their signals. */
   stopTimeoutMs: whole(0, 2 ** 31 - 1, 10_000),
 };
 

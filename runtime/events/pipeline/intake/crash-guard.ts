@@ -150,9 +150,10 @@ export class CrashGuard {
     if (parked !== undefined) this.#causes.set(partition, { crashes: parked, event: null, isRecorded: true });
   }
 
-  dropPartition(partition: number): void {
+  /** Never rejects. */
+  dropPartition(partition: number): Promise<void> {
     this.#causes.delete(partition);
-    void this.#forget(this.#recorded.has(partition) ? [partition] : []);
+    return this.#forget(this.#recorded.has(partition) ? [partition] : []);
   }
 
   /** Whether the next event may start now. After `wait`, `onChange` follows. A failure means that the event is the cause. */

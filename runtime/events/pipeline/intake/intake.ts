@@ -31,6 +31,9 @@ import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Topic } from '../topics/topic.ts';
 import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
 import { EndMarks } from './end-marks.ts';
+import { finishPartition, type LeavingTasks } from './handover.ts';
+import type { HomeWriterOptions } from './home-writer.ts';
+import { Homes } from './homes.ts';
 import { KeyGate } from './key-gate.ts';
 import { StoreFeed } from './store-feed.ts';
 
@@ -51,6 +54,8 @@ interface IntakeOptions {
   readonly crashes: CrashGuardPlace;
   /** Calls the listener when a process may have redriven dead letters. Null if no other process runs the pipeline. */
   readonly onRedrives: ((listener: () => void) => () => void) | null;
+  /** For moving keys between processes. Null if no other process runs the pipeline. */
+  readonly moves: Pick<HomeWriterOptions, 'writer' | 'noticePath'> | null;
   readonly seams: Seams;
 }
 
@@ -62,6 +67,7 @@ export interface IntakeSettings
   readonly backlogMiB: number;
   readonly hasTasks: boolean;
   readonly timeoutMs: number;
+  readonly stopTimeoutMs: number;
   /** The name by which requests address the pipeline. */
   readonly replyTopic: string;
   /** Gets the deliveries that never reach the scheduler, because their keys were erased. */
@@ -73,6 +79,9 @@ export interface IntakeReader {
   readonly isPaused: boolean;
   /** Finished events whose offsets are not committed yet. */
   readonly settling: number;
+  readonly tasks: LeavingTasks | null;
+  /** A partition is about to move. */
+  onLeaving(): void;
   /** The scheduler has more to do. */
   onChange(): void;
   /** The events of this partition that are out have been revoked. */
@@ -102,6 +111,7 @@ export class Intake {
   loads = 0;
   readonly #options: IntakeOptions;
   readonly #marks: EndMarks;
+  readonly #sharedHomes: Homes | null;
   readonly #closing = sharedAbort();
   readonly #memory = threadBudget.workAccount(Infinity, this.#closing.signal);
   /** The partitions that are loaded, each with the number of its assignment. */
@@ -120,6 +130,7 @@ export class Intake {
   #isPulling = false;
   #pullProblem: string | null = null;
   #onRoom: (() => void) | null = null;
+  #onEmptying = (): void => {};
 
   constructor(options: IntakeOptions) {
     const { subscription, store, topic, seams } = options;
@@ -141,6 +152,7 @@ export class Intake {
       scheduler,
       partitionOf: (home) => this.partitionOf(home),
       seekOf: (partition) => subscription.seekOf(partition),
+      homes: () => this.#homes,
       roomBytes: () => this.storeRoom,
       seams,
     });
@@ -150,6 +162,52 @@ export class Intake {
       if (this.#load() === null) onChange();
     };
     store.listen({ onLoaded });
+    this.#sharedHomes = this.#makeHomes();
+  }
+
+  #makeHomes(): Homes | null {
+    const { subscription, store, topic, moves, seams } = this.#options;
+    const shape = topic.propagator.external?.layout?.bind(topic.propagator.external);
+    if (moves === null || !store.isShared || shape === undefined || subscription.handovers === undefined) return null;
+    return new Homes({
+      ...moves,
+      store,
+      subscription,
+      shape,
+      loaded: this.#loaded,
+      roomBytes: () => (store.mirror.isOnDisk ? this.settings.backlogMiB * MIB : this.storeRoom / 4),
+      isCancelled: (delivery) => this.scheduler.marks.cover(delivery),
+      onStray: ({ key, partition }, home) =>
+        this.feed.warnOfSplit(
+          `an event of key ${JSON.stringify(key)} is forwarded from partition ${partition} to ${home}, which has the key. Other events can overtake it: give all producers one partitioner, Kafka's default`,
+        ),
+      onEmptying: () => {
+        // Their partitions will remove the marks of cancels as soon as they run.
+        for (const { text } of store.notes(CANCEL_NOTES)) this.scheduler.marks.add(JSON.parse(text));
+        this.#onEmptying();
+        this.pullIfRoom();
+      },
+      seams,
+      signal: this.#closing.signal,
+    });
+  }
+
+  /** Null unless processes share keys with state. */
+  get #homes(): Homes | null {
+    return this.#settings?.hasTimers && this.#settings.by === 'key' ? this.#sharedHomes : null;
+  }
+
+  /** Whether keys move with their unread events when the topic grows. */
+  get movesKeys(): boolean {
+    return this.#homes !== null;
+  }
+
+  get homesHoldUp(): string | null {
+    return this.#homes?.holdUp ?? null;
+  }
+
+  get partitionProblem(): string | null {
+    return this.subscription.handovers?.notice() ?? this.homesHoldUp;
   }
 
   /** The pipeline's stored name. */
@@ -249,6 +307,7 @@ export class Intake {
     // Marks may have been loaded while no sink was attached.
     if (this.scheduler.marks.size > 0) reader.onMarks();
     if (!isStarted) this.#start();
+    else if (this.#homes !== null) void this.#load();
   }
 
   setLimits(changed: Pick<IntakeSettings, 'inFlightMax' | 'limits' | 'fairness'>): void {
@@ -284,6 +343,7 @@ export class Intake {
     this.detach();
     for (const stop of this.#stops.splice(0)) stop();
     this.#onRoom?.();
+    this.#options.moves?.writer.close();
     await Promise.all([this.subscription.close(), this.store.mirror.close()]);
   }
 
@@ -297,11 +357,32 @@ export class Intake {
     for (const stop of [this.subscription.onAssigned(onAssigned), this.#options.onRedrives?.(onRedrives)]) {
       if (stop !== undefined) this.#stops.push(stop);
     }
+    this.subscription.handovers?.onLeaving((partition) => this.#finish(partition));
     void this.#load();
     void this.#pull();
   }
 
   // Partitions
+
+  /** The partition is about to move. */
+  async #finish(partition: number): Promise<void> {
+    this.dropReassigned();
+    if (!this.#loaded.has(partition)) return;
+    const { scheduler, settings } = this;
+    scheduler.leavePartition(partition);
+    const isOurs = this.stillOwns([partition]);
+    this.#reader?.onLeaving();
+    await finishPartition(partition, {
+      scheduler,
+      tasks: () => this.#reader?.tasks,
+      isOurs,
+      stopTimeoutMs: settings.stopTimeoutMs,
+      seams: this.#options.seams,
+      signal: this.#closing.signal,
+    });
+    // Before the next owner reads it, or this start would count as a crash.
+    if (isOurs()) await this.guard?.dropPartition(partition);
+  }
 
   /** Drops the partitions that were taken away or assigned again, by a seek for instance. */
   dropReassigned(): void {
@@ -312,7 +393,7 @@ export class Intake {
       this.#loadsByPartition.delete(partition);
       this.feed.dropPartition();
       this.scheduler.dropPartition(partition);
-      this.guard?.dropPartition(partition);
+      void this.guard?.dropPartition(partition);
       this.#reader?.onDropped(partition);
       // It may be back already, and its stored events bring no delivery that would show that.
       void Promise.resolve().then(() => this.#load());
@@ -392,6 +473,7 @@ export class Intake {
   /** Null if all partitions are loaded; otherwise resolves once they were, or the intake has closed. Never rejects. */
   #load(): Promise<void> | null {
     this.dropReassigned();
+    this.#homes?.stopIfGrown(this.topic.propagator.partitionCount());
     const { hasAssignments, assignments } = this.subscription;
     const isComplete = hasAssignments ? assignments().size === this.#loaded.size : this.#wasLoaded;
     if (this.#loading !== null || this.#closing.signal.aborted || !this.isStarted) return this.#loading;
@@ -413,10 +495,14 @@ export class Intake {
     const { signal } = this.#closing;
     // The partitions of one assignment arrive one by one, within a turn.
     await Promise.resolve();
-    const wanted = new Map([...subscription.assignments()].filter(([partition]) => !this.#loaded.has(partition)));
+    const homes = this.#homes;
+    const wanted =
+      homes === null
+        ? new Map([...subscription.assignments()].filter(([partition]) => !this.#loaded.has(partition)))
+        : await homes.untilSorted();
     // First, because what is published while the store loads is not left over from an earlier process.
     const offsets = guard?.offsetsOf([...wanted.keys()]);
-    await store.mirror.catchUp('takeover');
+    if (homes === null) await store.mirror.catchUp('takeover');
     const stored = Object.keys(store.mirror.counts.partitions).map(Number);
     const partitions = subscription.hasAssignments ? [...wanted.keys()] : stored;
     const oldest = await store.mirror.whenReady(() => this.feed.firstWorkIn(partitions, seams.clock.now()));
@@ -469,9 +555,16 @@ export class Intake {
   }
 
   get #mayPull(): boolean {
-    if (this.#reader === null || this.#reader.isPaused || this.#room === 0) return false;
+    if (this.#room === 0) return false;
+    // The other processes wait for that, so a pause does not stop it.
+    if (this.#sharedHomes?.isEmptying) return true;
+    return this.#reader !== null && !this.#reader.isPaused && !this.#isOverdue;
+  }
+
+  /** Whether new deliveries would overtake stored events that are due. */
+  get #isOverdue(): boolean {
     const nowMs = this.#options.seams.clock.now();
-    return !this.scheduler.isOverdue(nowMs) && !this.feed.isOverdue(nowMs);
+    return this.scheduler.isOverdue(nowMs) || this.feed.isOverdue(nowMs);
   }
 
   async #pull(): Promise<void> {
@@ -490,21 +583,47 @@ export class Intake {
   async #takeDeliveries(): Promise<boolean> {
     const deliveries = await this.#pullOnce();
     if (deliveries === null) return false;
+    this.#arriving = deliveries;
     // Nothing may come between the last check and the offer.
-    const next = () => this.#load() ?? this.gate.waitFor(deliveries);
+    const next = () =>
+      this.#homes === null ? (this.#load() ?? this.gate.waitFor(deliveries)) : this.#sendHome(this.#homes);
     let now: Instant | undefined;
     while (now === undefined && !this.#closing.signal.aborted) {
       for (let wait = next(); wait !== null; wait = next()) await wait;
-      now = this.store.mirror.attempt(() => this.feed.takeDueBefore(deliveries));
+      now = this.store.mirror.attempt(() => this.feed.takeDueBefore(this.#arriving));
     }
+    const arrived = this.#arriving;
     this.#arriving = [];
     if (now === undefined || this.#closing.signal.aborted) return false;
-    const { kept, erased } = this.gate.split(this.#forThisPipeline(this.#stillAssigned(deliveries)));
-    if (erased.length > 0) this.#dropErased(erased);
-    this.scheduler.offer(kept, now);
+    this.scheduler.offer(this.#admit(arrived), now);
     this.#marks.onRead();
     this.#reader?.onChange();
     return true;
+  }
+
+  /** The next thing to wait for, until only deliveries that run here are arriving, and they overtake no forwarded ones. */
+  #sendHome(homes: Homes): Promise<void> | null {
+    this.#arriving = this.#stillAssigned(this.#arriving);
+    if (this.#arriving.length === 0 || this.#closing.signal.aborted) return null;
+    const loading = this.#load();
+    const away = new Set(loading === null ? homes.straysIn(this.#arriving) : homes.unreadIn(this.#arriving));
+    if (loading !== null && away.size === 0)
+      return Promise.race([loading, new Promise<void>((resolve) => (this.#onEmptying = resolve))]);
+    // An erase waits for the load, so it cannot hold that up. It finds the events in the index.
+    const erasing = loading === null ? this.gate.waitFor(this.#arriving) : null;
+    if (erasing !== null) return erasing;
+    if (away.size > 0)
+      return homes.forward(this.#admit([...away])).then(() => {
+        this.#arriving = this.#arriving.filter((delivery) => !away.has(delivery));
+      });
+    return this.#isOverdue ? new Promise((resolve) => (this.#onRoom = resolve)) : null;
+  }
+
+  /** Settles the deliveries that are not to be handled, and returns the rest. */
+  #admit(deliveries: readonly Delivery[]): readonly Delivery[] {
+    const { kept, erased } = this.gate.split(this.#forThisPipeline(this.#stillAssigned(deliveries)));
+    if (erased.length > 0) this.#dropErased(erased);
+    return kept;
   }
 
   /** A failure is reported, and the pull is tried again: a right may be restored, or a topic created. */

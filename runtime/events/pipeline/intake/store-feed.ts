@@ -38,6 +38,7 @@ import { batchesExpiringWith } from '../../../../core/events/streams/stream-note
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
+import type { Homes } from './homes.ts';
 import { SeekSweep } from './seek-sweep.ts';
 
 /** How many entries of a partition it takes at a time. It takes more timers once half of these have left. */
@@ -60,13 +61,15 @@ interface StoreFeedOptions {
   /** The loaded partition that runs the records of a home; null if another process does, or none yet. */
   readonly partitionOf: (home: number) => number | null;
   readonly seekOf: (partition: number) => number;
+  /** Null unless keys have fixed homes. */
+  readonly homes: () => Pick<Homes, 'divert'> | null;
   /** What `stateMiB` leaves. */
   readonly roomBytes: () => number;
   readonly seams: Seams;
 }
 
 export class StoreFeed {
-  /** Keys that were found with two states, or came from two partitions where processes share the pipeline. */
+  /** Keys that were found with two states, and events that came from another partition than their key's where processes share the pipeline. */
   splitKeys = 0;
   readonly backlog: Backlog;
   readonly #options: StoreFeedOptions;
@@ -445,18 +448,24 @@ export class StoreFeed {
     { key, partition }: { readonly key: string; readonly partition: number },
     before: { readonly partition: number; readonly isOlder: boolean },
   ): void {
-    const { store, seams } = this.#options;
-    if (!before.isOlder && !store.isShared) return;
+    const { store, homes } = this.#options;
+    const name = JSON.stringify(key);
+    if (before.isOlder)
+      this.warnOfSplit(
+        `key ${name} had two states, in partitions ${before.partition} and ${partition}. It keeps the newer state and the timers of both; the older state is now that of key ${JSON.stringify(olderKeyOf({ key, partition: before.partition }))}`,
+      );
+    else if (store.isShared && homes() === null)
+      this.warnOfSplit(
+        `key ${name} has moved from partition ${before.partition} to ${partition}, with its state. Two processes can handle such a key at once: give all producers one partitioner, and let the pipeline catch up before you add partitions`,
+      );
+  }
+
+  warnOfSplit(problem: string): void {
     this.splitKeys += 1;
     if (this.splitKeys > WARNINGS_MAX) return;
-    const name = JSON.stringify(key);
-    const problem = before.isOlder
-      ? `key ${name} had two states, in partitions ${before.partition} and ${partition}. It keeps the newer state and the timers of both; the older state is now that of key ${JSON.stringify(olderKeyOf({ key, partition: before.partition }))}`
-      : `key ${name} has moved from partition ${before.partition} to ${partition}, with its state`;
-    const advice = store.isShared
-      ? '. Two processes can handle such a key at once: give all producers one partitioner, and let the pipeline catch up before you add partitions'
-      : '';
-    seams.log.warn(`${problem}${advice}${this.splitKeys === WARNINGS_MAX ? '. status counts further such keys' : ''}`);
+    this.#options.seams.log.warn(
+      `${problem}${this.splitKeys === WARNINGS_MAX ? '. status counts further such keys' : ''}`,
+    );
   }
 
   #restore(entries: readonly WaitingEntry[], now: Instant): void {
@@ -465,6 +474,7 @@ export class StoreFeed {
       const [partition, taken] = [partitionOf(entry.partition), this.#takenIn(entry.partition)];
       if (partition === null || taken.has(entry.id) || isCleared(entry, seekOf(partition))) return [];
       taken.add(entry.id);
+      if (this.#options.homes()?.divert(entry)) return [];
       return { partition, stored: storedEventOf(entry) };
     });
     if (events.length > 0) scheduler.restore(events, now);

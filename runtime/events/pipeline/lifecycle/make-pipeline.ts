@@ -178,6 +178,10 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
     store: makeStore(checked, { topic, subscription }, services),
     crashes: { znodes, path: `/threadkeeper/pipelines/${pipeline}/starts`, soloRuns },
     onRedrives: sharing === null ? null : onRedrives,
+    moves: sharing && {
+      writer: writerOf(pipeline, services, { part: `homes@${sharing.process}`, subscription }),
+      noticePath: redrivesPath(pipeline),
+    },
     seams,
   });
 }

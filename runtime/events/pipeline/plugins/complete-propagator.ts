@@ -54,6 +54,7 @@ export function completeSubscription(given: Subscription) {
       given.progress?.(deliveries, guarded) ?? missing('progress'),
     assignments: () => given.assignments?.() ?? NO_ASSIGNMENTS,
     onAssigned: (listener: () => void) => given.onAssigned?.(listener) ?? (() => {}),
+    handovers: given.handovers,
     seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
     isFull: () => given.isFull?.() === true,
     problem: () => given.problem?.() ?? null,

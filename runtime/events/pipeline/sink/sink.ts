@@ -308,7 +308,7 @@ export class Sink implements IntakeReader {
     const { runner, seams } = this.#options;
     const { counts, stoppedPartitions, stored, fair, index } = this.#scheduler;
     const { slots, running, meanMs, inner } = runner.load;
-    const { feed, storeBytes } = this.intake;
+    const { feed, storeBytes, partitionProblem } = this.intake;
     const { keys, timers, delayed, problems, failed } = feed.counts;
     const [tenants, oldestMs] = [this.#tenants(), this.#scheduler.oldestMs(seams.clock.elapsedMs())];
     const memoryProblem = this.#gate.problem;
@@ -336,6 +336,7 @@ export class Sink implements IntakeReader {
       ...(tenants && { tenants }),
       ...(readAheadProblem && { readAheadProblem }),
       ...(memoryProblem && { memoryProblem }),
+      ...(partitionProblem && { partitionProblem }),
       ...this.#options.limiters.statusOf(this.#options.pipeline),
       lateTimers: this.lateTimers(),
       storeBytes,
@@ -372,6 +373,7 @@ export class Sink implements IntakeReader {
       loadProblem: topic.problem ?? (mirror.isReady ? null : mirror.problem),
       rebuild: mirror.loading,
       blockProblem: this.#options.blocks?.look(),
+      loadCause: intake.homesHoldUp,
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
       commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
       outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
@@ -421,6 +423,7 @@ export class Sink implements IntakeReader {
       limits,
       shared,
       hasTimers: hasState,
+      stopTimeoutMs: handler.stopTimeoutMs,
       hasTasks: this.tasks !== null,
     });
     // A pause may have come during the reload that has created this sink.
@@ -600,6 +603,11 @@ export class Sink implements IntakeReader {
 
   onMarks(): void {
     this.#cancels.stop(({ delivery }) => this.#scheduler.marks.cover(delivery));
+  }
+
+  onLeaving(): void {
+    this.tasks?.onLeaving();
+    this.#options.runner.recall();
   }
 
   onDropped(partition: number): void {

@@ -70,6 +70,8 @@ export interface SinkStatus {
   readonly readAheadProblem?: string;
   /** Why it starts fewer calls than its concurrency allows, for lack of memory. Absent if it does not. */
   readonly memoryProblem?: string;
+  /** Present while this process has no partitions, waits for their previous owner, or pauses because keys move. */
+  readonly partitionProblem?: string;
   /** The named limiters that its handler or its tasks have used. Absent until one is used. */
   readonly limiters?: readonly LimiterStatus[];
   /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */

@@ -29,13 +29,14 @@ import type { Draft } from '../commit/draft.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SentTasks } from '../handler/sent-tasks.ts';
 import type { StartGate } from '../memory/start-gate.ts';
+import { LINGER_LOOK_MS, type LingeringCalls } from './lingering-calls.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
 
 /** About so many recent calls make the mean duration. */
 const MEAN_CALLS = 16;
 
-/** `interrupted`: by a stop or a reload. `revoked`: its partition has moved, or its key is erased. */
+/** `interrupted`: by a stop, a reload or a handover. `revoked`: its partition has moved, or its key is erased. */
 type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
 
 interface Attempt {
@@ -59,6 +60,7 @@ interface TaskAttemptsOptions {
   readonly queue: TaskQueue;
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
+  readonly lingering: LingeringCalls;
   readonly seams: Seams;
   /** The task is no longer busy, and has no outcome. */
   readonly onFree: (task: StoredTask) => void;
@@ -84,6 +86,7 @@ export class TaskAttempts {
   readonly #unsent = new Set<Attempt>();
   /** By ref: how many of its updates are not committed. */
   readonly #updates = new Map<string, number>();
+  readonly #updating = new Set<{ readonly task: StoredTask }>();
   #lastCallId = 0;
   #lastRetried: StoredTask | null = null;
 
@@ -105,6 +108,26 @@ export class TaskAttempts {
 
   isBusy(ref: string): boolean {
     return this.#byRef.has(ref) || this.#updates.has(ref) || this.#options.outcomes.has(ref);
+  }
+
+  /** The tasks whose attempts are still this process's. */
+  get running(): readonly StoredTask[] {
+    return [...this.#byRef.values()].flatMap(({ task, abortedBy }) => (abortedBy === 'revoked' ? [] : task));
+  }
+
+  hasUpdates(matches: (task: StoredTask) => boolean): boolean {
+    return [...this.#updating].some(({ task }) => matches(task));
+  }
+
+  /** Puts the task off if its call still runs in the process that had its partition. @returns whether it does */
+  waitsForOldCall(task: StoredTask): boolean {
+    const { lingering, queue, seams } = this.#options;
+    if (!lingering.has(task)) return false;
+    const dueMs = Math.ceil(seams.clock.now() + LINGER_LOOK_MS);
+    const failure = 'its call ignores its signal, and still runs in the process that had its partition';
+    this.#update(task, { ...INTERRUPTED, dueMs, lingersMs: dueMs, failure });
+    queue.onChanged(task.key);
+    return true;
   }
 
   /** When the task's current attempt began, in wall time. */
@@ -134,6 +157,7 @@ export class TaskAttempts {
 
   #begin(stored: StoredTask, { wallMs, elapsedMs }: Instant): void {
     const { intake, queue, records, retry, step } = this.#options;
+    if (stored.isUncertain && this.waitsForOldCall(stored)) return;
     const load = intake.loadOf(stored.home);
     const isLeft = isLeftover(stored, load);
     const verdict: TaskVerdict = isLeft
@@ -307,7 +331,10 @@ export class TaskAttempts {
     const { ref } = task;
     const add = (stored: StoredTask, draft: Draft): void => records.update(stored, progress, draft);
     this.#updates.set(ref, (this.#updates.get(ref) ?? 0) + 1);
-    records.write(task, { count: 1, isRetried: true, add }, (isApplied) => {
+    const write = { count: 1, isRetried: true, add, task };
+    this.#updating.add(write);
+    records.write(task, write, (isApplied) => {
+      this.#updating.delete(write);
       const left = (this.#updates.get(ref) ?? 1) - 1;
       if (left === 0) this.#updates.delete(ref);
       else this.#updates.set(ref, left);

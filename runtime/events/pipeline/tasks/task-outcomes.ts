@@ -78,6 +78,10 @@ export class TaskOutcomes implements CommitPart {
     return this.#held.has(ref);
   }
 
+  hasAny(matches: (task: StoredTask) => boolean): boolean {
+    return [...this.#held.values()].some(({ task }) => matches(task));
+  }
+
   /** Gives a ready task its outcome. Nothing changes that afterwards, unless it is lost before its commit. */
   end(ready: StoredTask, { progress, end: given }: Required<TaskVerdict>): void {
     const { clock, records } = this.#options;

@@ -33,7 +33,10 @@ export function valueRecordsOf(chars: number): number {
 }
 
 export type TaskIntake = StoreView &
-  Pick<Intake, 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads' | 'settings'>;
+  Pick<
+    Intake,
+    'pipeline' | 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads' | 'settings'
+  >;
 
 /** A change of a task that is committed by itself. */
 export interface TaskWrite {

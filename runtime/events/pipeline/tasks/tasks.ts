@@ -30,8 +30,10 @@ import type { MainServices } from '../handler/main-calls.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SentTasks } from '../handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../handler/task-writes.ts';
+import type { LeavingTasks } from '../intake/handover.ts';
 import type { StartGate } from '../memory/start-gate.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
+import { LingeringCalls } from './lingering-calls.ts';
 import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
 import { type TaskIntake, TaskRecords, type TaskWrite, valueRecordsOf } from './task-records.ts';
@@ -60,7 +62,7 @@ interface TasksOptions {
   readonly onChange: () => void;
 }
 
-export class Tasks {
+export class Tasks implements LeavingTasks {
   /** In this order, so that `onTask` can start a task with the name of the one that has ended. */
   readonly parts: readonly CommitPart[];
   readonly queue: TaskQueue;
@@ -74,6 +76,7 @@ export class Tasks {
   isPaused: boolean;
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
+  readonly #lingering: LingeringCalls;
   readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
   /** `intake.loads` when the cursors last started over; null if they have to. */
   #loads: number | null = null;
@@ -92,18 +95,19 @@ export class Tasks {
     const queue = new TaskQueue({
       ...sent.options,
       read: (use) => this.#read(use),
-      isOwn: this.#isOwn,
+      isOwn: this.#mayStartIn,
       limiterOf: options.limiterOf,
       firstIn: (home, from, limiter) => this.#read((index) => index.firstReady(home, from, limiter)),
       firstOf: (key, limiter) =>
         this.#erasing?.has(key)
           ? null
-          : this.#read((index) => index.firstReadyOf({ key, limiter }, isBusy, this.#isOwn)),
+          : this.#read((index) => index.firstReadyOf({ key, limiter }, isBusy, this.#mayStartIn)),
     });
     const cursorsOf = (kind: TimedKind) =>
       new DueCursors((home, range) => this.#read((index) => index.timed(kind, home, range)));
     this.#options = options;
     this.#records = records;
+    this.#lingering = new LingeringCalls(options);
     this.isPaused = options.areTasksPaused();
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
     this.parts = [outcomes, records];
@@ -114,6 +118,7 @@ export class Tasks {
       queue,
       records,
       outcomes,
+      lingering: this.#lingering,
       onFree: ({ ref }) => this.#freed.add(ref),
     });
     this.#serveWrites();
@@ -205,13 +210,13 @@ export class Tasks {
     queueMicrotask(this.#options.onChange);
   }
 
-  /** Aborts the running tasks. They run again as the same attempt. */
-  interrupt(reason: string): void {
+  /** Aborts the running tasks. They run again as the same attempt. @param partition  default: all */
+  interrupt(reason: string, partition?: number): void {
     const { seams, onChange } = this.#options;
-    const count = this.attempts.size;
+    const count = partition === undefined ? this.attempts.size : this.runningIn(partition);
     if (count > 0 && !this.isStopped)
       seams.log.warn(`${count} running tasks are interrupted, which costs no attempt: ${reason}`);
-    this.attempts.abortWhere(() => true, 'interrupted', reason);
+    this.attempts.abortWhere(partition === undefined ? () => true : this.#isIn(partition), 'interrupted', reason);
     onChange();
   }
 
@@ -227,6 +232,29 @@ export class Tasks {
     const nowMs = seams.clock.now();
     this.attempts.abandon(sent.options.isInline && why === 'reload' ? Math.ceil(nowMs + timeoutMs) : 0);
     onChange();
+  }
+
+  /** A partition is about to move, so none of its tasks starts any more. */
+  onLeaving(): void {
+    this.#loads = null;
+  }
+
+  runningIn(partition: number): number {
+    return this.attempts.running.filter(this.#isIn(partition)).length;
+  }
+
+  isCommitting(partition: number): boolean {
+    const isIn = this.#isIn(partition);
+    return this.#lingering.unannounced > 0 || this.attempts.hasUpdates(isIn) || this.outcomes.hasAny(isIn);
+  }
+
+  leaveBehind(partition: number): void {
+    const left = this.attempts.running.filter(this.#isIn(partition));
+    if (left.length > 0)
+      this.#options.seams.log.warn(
+        `${left.length} calls ignore their signals, so their tasks wait until they have returned`,
+      );
+    for (const task of left) void this.#lingering.announce(task, () => this.attempts.startOf(task.ref) !== undefined);
   }
 
   onDropped(reason: string): void {
@@ -284,7 +312,7 @@ export class Tasks {
   #reset(elapsedMs: number): void {
     const { intake } = this.#options;
     const homes = Object.keys(intake.store.mirror.counts.partitions).map(Number).filter(this.#isOwn);
-    this.queue.reset(homes);
+    this.queue.reset(homes.filter(this.#mayStartIn));
     for (const home of homes) intake.loadOf(home);
     for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
     if (intake.guard?.isActive) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
@@ -299,7 +327,7 @@ export class Tasks {
       this.#read((index) => index.wake(task));
       this.queue.onReady(readyEntryOf(task));
     } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
-    else
+    else if (!this.attempts.waitsForOldCall(task))
       this.outcomes.end(
         task,
         afterAbort(task, request !== undefined || isLeftover(task, this.#options.intake.loadOf(task.home))),
@@ -325,6 +353,16 @@ export class Tasks {
   }
 
   readonly #isOwn = (home: number): boolean => this.#options.intake.partitionOf(home) !== null;
+
+  readonly #mayStartIn = (home: number): boolean => {
+    const { intake } = this.#options;
+    const partition = intake.partitionOf(home);
+    return partition !== null && !intake.scheduler.isLeaving(partition);
+  };
+
+  #isIn(partition: number): (task: StoredTask) => boolean {
+    return ({ home }) => this.#options.intake.partitionOf(home) === partition;
+  }
 
   #read<Result>(use: (index: TaskIndex) => Result): Result {
     return this.#options.intake.store.mirror.read(({ tasks }) => use(tasks));

@@ -3,7 +3,8 @@
  * groups of the event log, offsets are stored in znodes that name their member, and are committed alone or in a
  * handler's transaction.
  *
- *     assign ─▶ take over the offset's znode ─▶ wanted ─▶ offer ─▶ pull ─▶ settle, progress
+ *     assign ─▶ wait for the previous owner ─▶ take over the offset's znode ─▶ wanted ─▶ offer ─▶ pull ─▶ settle, progress
+ *     unassign ─▶ deliver no more ─▶ the subscriber finishes ─▶ release the znode
  *
  * Bound: a partition wants no more while `QUEUE_MIN` events wait to be pulled, and no partition does while all have
  * `QUEUED_BYTES_MAX`. So the member holds that much and one read.
@@ -12,7 +13,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
-import { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import { combinePlaces, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import type {
   BrokerGroups,
@@ -23,6 +24,7 @@ import type {
 } from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { decompressForeign } from '../../storage/records/batch-compression.ts';
@@ -30,6 +32,7 @@ import { GroupMember } from './group-member.ts';
 import { GroupOffsets } from './group-offsets.ts';
 import { OffsetCommits } from './offset-commits.ts';
 import type { PulledEvent } from './partition-cursor.ts';
+import { type GroupProcesses, memberName, PreviousOwners, RELEASED, SIGN_OF_LIFE_MS } from './previous-owners.ts';
 
 export const BROKERS_PATH = '/threadkeeper/brokers';
 /** Events of a partition that wait to be pulled, below which it wants more. */
@@ -40,6 +43,8 @@ const QUEUED_BYTES_MAX = 8 << 20;
  * partition is still assigned to it.
  */
 const TAKE_AGAIN_MS = 5000;
+/** How often it looks whether a previous owner has finished. */
+const LOOK_MS = 100;
 
 interface BrokerMemberOptions extends BrokerMembership {
   /** Unique among all members of all processes. */
@@ -47,6 +52,8 @@ interface BrokerMemberOptions extends BrokerMembership {
   /** Path of the group's offsets. Called once a partition is assigned. */
   readonly pathOf: () => string;
   readonly znodes: EventZnodes;
+  /** Undefined if this process has the ensemble to itself. */
+  readonly processes: GroupProcesses | undefined;
   readonly seams: Seams;
 }
 
@@ -57,6 +64,8 @@ class Share {
   bytes = 0;
   /** The number of the last read that brought it something. */
   lastRead = 0;
+  /** Null unless it is being handed over. Never rejects. */
+  leaving: Promise<void> | null = null;
   readonly #queue = new Fifo<ReadEvents['events'][number]>();
   /** The offset to read from. */
   #readAt: number;
@@ -68,7 +77,7 @@ class Share {
 
   /** Null: it has enough. */
   get wanted(): number | null {
-    return this.#queue.size < QUEUE_MIN ? this.#readAt : null;
+    return this.#queue.size < QUEUE_MIN && this.leaving === null ? this.#readAt : null;
   }
 
   lagTo(end: number): number {
@@ -86,6 +95,7 @@ class Share {
   }
 
   next(): PulledEvent | null {
+    if (this.leaving !== null) return null;
     for (let read = this.#queue.shift(); read !== undefined; read = this.#queue.shift()) {
       const { offset, event, timeMs, bytes = 0 } = read;
       this.bytes -= bytes;
@@ -110,7 +120,12 @@ export function brokerGroupsPath(broker: string): string {
 }
 
 /** The groups of external brokers, for propagators. */
-export function openBrokerGroups(store: ZnodesWithChildren, seams: Seams, signal: AbortSignal): BrokerGroups {
+export function openBrokerGroups(
+  store: ZnodesWithChildren,
+  seams: Seams,
+  signal: AbortSignal,
+  processes?: GroupProcesses,
+): BrokerGroups {
   const znodes = new EventZnodes(store, seams, signal);
   const run = Math.floor(seams.random() * 2 ** 48).toString(36);
   let members = 0;
@@ -122,16 +137,31 @@ export function openBrokerGroups(store: ZnodesWithChildren, seams: Seams, signal
       const { broker, group, topic } = membership;
       const place = `${checkName('group', group)}/${checkName('topic', topic)}`;
       const pathOf = (): string => `${brokerGroupsPath(broker())}/${place}`;
-      return new GroupBrokerMember({ ...membership, name: `${run}-${members}`, pathOf, znodes, seams });
+      const name = memberName(`${run}-${members}`, processes);
+      return new GroupBrokerMember({ ...membership, name, pathOf, znodes, processes, seams });
     },
   };
 }
 
 class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
+  readonly handovers: NonNullable<BrokerMember['handovers']> = {
+    onLeaving: (finish) => {
+      this.#finish = finish;
+      this.#logNotice();
+    },
+    restart: (partition) => void this.#handOver(partition),
+    notice: () => this.#notice,
+  };
   readonly #options: BrokerMemberOptions;
+  readonly #previous: PreviousOwners;
+  /** The subscriber learns of new partitions with an assignment, also if they go to others. */
+  readonly #onRebalance = new Set<() => void>();
+  #finish: ((partition: number) => Promise<void>) | null = null;
+  #isLooking = false;
+  #loggedNotice: string | null = null;
   readonly #offsets: GroupOffsets;
   readonly #commits: OffsetCommits;
-  readonly #closing = new AbortController();
+  readonly #closing = sharedAbort();
   #assigned: ReadonlySet<number> = new Set();
   /** As of the last `lags`. */
   #ends: ReadonlyMap<number, number> = new Map();
@@ -167,20 +197,38 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#options = options;
     this.#offsets = offsets;
     this.#commits = commits;
+    this.#previous = new PreviousOwners(options.processes, znodes, options.seams.clock);
   }
 
-  assign(partitions: readonly number[]): Promise<void> {
+  async assign(partitions: readonly number[]): Promise<void> {
     this.#assigned = new Set(partitions);
-    for (const partition of this.partitions) if (!this.#assigned.has(partition)) this.revoke(partition);
-    this.#assigning = this.#assigns.run(async () => {
-      // A member that has failed must not fence a working one.
-      if (this.#failure !== null) throw this.#failure.error;
-      await this.#revokeMoved();
-      await this.#takeOver();
-    });
+    const handovers = this.partitions.filter((one) => !this.#assigned.has(one)).map((one) => this.#handOver(one));
+    this.#assigning = this.#takeAssigned(() => this.#revokeMoved());
     this.#wasAssigned = true;
     this.#tellChange();
-    return this.#assigning;
+    for (const listener of this.#onRebalance) listener();
+    await Promise.all([this.#assigning, ...handovers]);
+  }
+
+  #takeAssigned(first?: () => Promise<void>): Promise<void> {
+    const { awaited } = this.#previous;
+    return this.#assigns.run(async () => {
+      // A member that has failed must not fence a working one.
+      if (this.#failure !== null) throw this.#failure.error;
+      for (const partition of awaited.keys()) if (!this.#assigned.has(partition)) awaited.delete(partition);
+      await first?.();
+      await this.#takeOver();
+      this.#logNotice();
+    });
+  }
+
+  override onAssigned(listener: () => void): () => void {
+    const stop = super.onAssigned(listener);
+    this.#onRebalance.add(listener);
+    return () => {
+      stop();
+      this.#onRebalance.delete(listener);
+    };
   }
 
   async joined(): Promise<void> {
@@ -191,7 +239,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   wanted(): ReadonlyMap<number, number> {
     const wanted = new Map<number, number>();
-    const shares = [...this.cursors];
+    const shares = [...this.cursors].filter(([, { leaving }]) => leaving === null);
     if (shares.reduce((sum, [, { bytes }]) => sum + bytes, 0) >= QUEUED_BYTES_MAX) return wanted;
     // The first partitions of a read may use up its budget, so those that have waited longest come first.
     shares.sort(([, one], [, other]) => one.lastRead - other.lastRead);
@@ -308,8 +356,11 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   async #close(): Promise<void> {
     this.#closing.abort(new Error('the member has left its group'));
     this.endPull(null);
-    for (const partition of this.partitions) this.revoke(partition);
+    const held = this.partitions;
+    for (const partition of held) this.revoke(partition);
     this.#commits.giveUp(this);
+    // An ensemble that is away must not hold up a stop.
+    void this.#release(held);
     this.#tellChange();
     await this.#options.onClose();
   }
@@ -337,14 +388,17 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
       } finally {
         end();
       }
-      missing = missing.filter(isNew);
+      missing = missing.filter((partition) => isNew(partition) && !this.#previous.awaited.has(partition));
     }
+    if (this.#previous.awaited.size > 0) void this.#lookAgain();
     this.#tellChange();
   }
 
-  async #takeLocked(partitions: readonly number[]): Promise<void> {
+  async #takeLocked(missing: readonly number[]): Promise<void> {
     const { znodes, setElsewhere, confirm, begin } = this.#options;
-    await this.#offsets.readAll(partitions);
+    await this.#offsets.readAll(missing);
+    const partitions = await this.#previous.freeOf(missing, (partition) => this.#offsets.known(partition));
+    if (partitions.length === 0) return;
     const elsewhere = await setElsewhere(partitions);
     const isNew = (partition: number): boolean => !elsewhere.has(partition) && this.#offsets.known(partition) === null;
     const unknown = partitions.filter(isNew);
@@ -373,6 +427,85 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   #grant(partition: number, place: CommittedOffset): void {
     this.#offsets.applied(partition, place);
     if (this.#assigned.has(partition) && !this.#closing.signal.aborted) this.hold(partition, new Share(place));
+    else void this.#release([partition]);
+  }
+
+  async #lookAgain(): Promise<void> {
+    if (this.#isLooking) return;
+    this.#isLooking = true;
+    await this.#options.seams.clock.wait(LOOK_MS, this.#closing.signal).catch(() => {}); // closed
+    this.#isLooking = false;
+    await this.#takeAssigned().catch((error: unknown) => this.fail(error));
+  }
+
+  /** Idempotent. Never rejects. */
+  #handOver(partition: number): Promise<void> | undefined {
+    const share = this.cursor(partition);
+    if (share === null) return undefined;
+    share.leaving ??= this.#leave(partition, share);
+    return share.leaving;
+  }
+
+  async #leave(partition: number, share: Share): Promise<void> {
+    if (this.#finish !== null) {
+      const over = new AbortController();
+      this.#showLife(partition, over.signal).catch(() => {}); // it has finished
+      await this.#finish(partition).catch(() => {}); // the subscriber has closed
+      over.abort();
+    }
+    // It may have been fenced or moved meanwhile.
+    if (this.cursor(partition) !== share) return;
+    this.revoke(partition);
+    await this.#release([partition], share);
+    if (this.#assigned.has(partition)) this.#takeAssigned().catch((error: unknown) => this.fail(error));
+  }
+
+  async #showLife(partition: number, signal: AbortSignal): Promise<never> {
+    for (;;) {
+      await this.#options.seams.clock.wait(SIGN_OF_LIFE_MS, signal);
+      await this.#commits.settle(this, new Map([[partition, []]]));
+    }
+  }
+
+  /** Lets the next owner start. Never rejects. @param share  has what is settled and not committed yet */
+  async #release(partitions: readonly number[], share?: Share): Promise<void> {
+    if (this.#options.processes === undefined) return;
+    const end = await this.#offsets.acquire(partitions);
+    try {
+      await this.#offsets.readAll(partitions);
+      const ops = partitions.flatMap((partition) => {
+        const known = this.#offsets.known(partition)?.committed;
+        if (known?.member !== this.name || this.cursor(partition) !== null) return [];
+        const place = combinePlaces(known, share?.tracker.placeWith() ?? known);
+        return this.#offsets.opOf(partition, { ...known, ...place, member: RELEASED });
+      });
+      if (ops.length > 0) await this.#options.znodes.commit(ops);
+    } catch {
+      // The next owner stops waiting when this process has ended, or has been silent.
+    } finally {
+      for (const partition of partitions) this.#offsets.forget(partition);
+      end();
+    }
+  }
+
+  get #notice(): string | null {
+    const { topic } = this.#options;
+    if (this.#wasAssigned && this.#assigned.size === 0)
+      return `this process has no partition of topic ${topic}, so it gets no work. Each process needs one: run "threadkeeper events grow ${topic} --partitions N"`;
+    const awaited = [...this.#previous.awaited];
+    const processes = [...new Set(awaited.map(([, { process }]) => process))].join(', ');
+    return awaited.length === 0
+      ? null
+      : `partitions ${awaited.map(([one]) => one).join(', ')} wait until ${processes} has finished their running work`;
+  }
+
+  /** Only for pipelines: a program's spare consumers are its own choice. */
+  #logNotice(): void {
+    const { seams, group } = this.#options;
+    const notice = this.#finish === null ? null : this.#notice;
+    if (notice !== null && notice !== this.#loggedNotice)
+      seams.log[this.#assigned.size === 0 ? 'warn' : 'info'](`group ${group}: ${notice}`);
+    this.#loggedNotice = notice;
   }
 
   #takeAgainLater(): void {
