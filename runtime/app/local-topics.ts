@@ -59,7 +59,7 @@ export class EventLogTopics implements LocalTopics {
   async erase(topic: string, { rule, ends, isDryRun }: Parameters<LocalTopics['erase']>[1]) {
     const partitions = await this.#partitionsOf(topic);
     // Each partition writes a copy of a segment, and the disk's reserve has room for one.
-    const { freeBytes = Infinity } = (await this.#eventLog?.())?.upkeep.disk?.status ?? {};
+    const { freeBytes = Infinity } = (await this.#eventLog?.())?.upkeep.disk ?? {};
     const atOnce = Math.max(1, Math.floor(freeBytes / BYTES_PER_ERASE));
     const erased = [];
     for (let at = 0; at < partitions.length; at += atOnce) {

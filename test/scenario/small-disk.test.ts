@@ -3,6 +3,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from 'threadkeeper/plugin';
+import { defineWorkflow } from 'threadkeeper/workflow';
 import { formatStatus } from '../../runtime/app/cli/status.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
@@ -98,6 +99,49 @@ t('a full disk refuses new events, but lets the app start, finish its backlog an
   await eventually(async () => (await runtime.stateOf('counter', 'k1')) === 11);
   await eventually(async () => (await runtime.stateOf('counter', 'k0')) === 1);
   await eventually(() => statusOf(runtime, 'feed')?.generated === 5);
+});
+
+t('accepted work waits before it uses up the reserve, says why, can be erased, and resumes by itself', async () => {
+  const ran: unknown[] = [];
+  const handler = defineWorkflow({
+    name: 'scan',
+    startOn: 'numbered',
+    run: ({ partitionkey }, { step }) => step('read', () => ran.push(partitionkey)),
+  });
+  const pipelines = [COUNTER, { name: 'scan', topic: 'counts', handler }];
+  const runtime = await begin({ pipelines });
+  for (const { name } of pipelines) await runtime.pause(name);
+  await runtime.publish('counts', numbered(0, 2, 2));
+  await reach(runtime, 'critical');
+  for (const { name } of pipelines) await runtime.resume(name);
+  for (const { name } of pipelines)
+    await eventually(() => statusOf(runtime, name)?.stall?.detail.includes('disk is full'));
+  await runtime.erase('k0');
+  assert.is(statusOf(runtime, 'counter')?.handled, 0);
+  await reach(runtime, 'tight');
+  await eventually(async () => (await runtime.stateOf('counter', 'k1')) === 1);
+  assert.equal(ran, []);
+  await reach(runtime, 'full');
+  await eventually(() => ran.length > 0);
+  assert.equal(ran, ['k1']);
+});
+
+t('few tasks run at once while the disk has little room for their results', async () => {
+  const ends: (() => void)[] = [];
+  const handler = defineWorkflow({
+    name: 'scan',
+    startOn: 'numbered',
+    run: (_, { step }) => step('read', () => new Promise<void>((resolve) => ends.push(resolve))),
+  });
+  const runtime = await begin({ pipelines: [{ name: 'scan', topic: 'scans', handler }] });
+  await runtime.pause('scan');
+  await runtime.publish('scans', numbered(0, 10, 10));
+  await reach(runtime, 'full');
+  await runtime.resume('scan');
+  await eventually(() => ends.length === 4 && statusOf(runtime, 'scan')?.tasks?.reason?.includes('little room'));
+  await reach(runtime, 'ok');
+  await eventually(() => ends.length === 10);
+  for (const end of ends) end();
 });
 
 t('keepHandledMs waits for every group, and spares topics without one, tables and dead letters', async () => {

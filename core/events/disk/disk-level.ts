@@ -34,9 +34,13 @@ export interface DiskFacts extends DiskSpace {
 
 /** What pipelines ask before they start work. */
 export interface DiskGate {
+  readonly freeBytes: number;
   /** Null unless the disk has reached the level. */
   problemAt(level: DiskLevel): string | null;
 }
+
+/** How often a pipeline that is held looks again. */
+export const DISK_HOLD_MS = 100;
 
 export function isAtLeast(level: DiskLevel, other: DiskLevel): boolean {
   return LEVELS.indexOf(level) >= LEVELS.indexOf(other);
@@ -77,9 +81,22 @@ export interface SpaceRules {
 
 export const NO_SPACE_RULES: SpaceRules = Object.freeze({ level: 'ok', segmentBytesMax: null, isState: false });
 
+/** With less free space, segments, commits and saves get smaller. */
+export const SMALL_DISK_BYTES = 2048 * MIB;
+
+/** What a pipeline may have on its way to the disk. It is written up to four times, and other pipelines write too. */
+export function unwrittenBytesFor(freeBytes: number): number {
+  return Math.max(MIB / 4, freeBytes / 64);
+}
+
+/** The results of running tasks must fit, and nobody knows their size. It allows 4 at 32 MiB, 256 at 256 MiB, and 4,096 at 1 GiB. */
+export function runningTasksFor(freeBytes: number): number {
+  return Math.max(4, Math.floor((freeBytes / (16 * MIB)) ** 2));
+}
+
 /** On a small disk, segments stay small enough for a copy to fit into the reserve. A power of two, so that it seldom changes. */
 export function segmentBytesFor(freeBytes: number): number | null {
-  return freeBytes >= 2048 * MIB ? null : 2 ** Math.floor(Math.log2(Math.max(MIB, freeBytes / 32)));
+  return freeBytes >= SMALL_DISK_BYTES ? null : 2 ** Math.floor(Math.log2(Math.max(MIB, freeBytes / 32)));
 }
 
 const DAY_MS = 86_400_000;

@@ -1,5 +1,6 @@
 /** The ordered store on an engine: a checked tree, and the queue of its saves. */
 
+import { unwrittenBytesFor } from '../../../core/events/disk/disk-level.ts';
 import { CheckedTree, EMPTY_HEAD, type Head, type RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import type { KeyRange, OrderedStore } from '../../../core/events/store/ordered-store.ts';
 import type { TreeCache } from '../../../core/events/store/store-cache.ts';
@@ -51,9 +52,8 @@ export class DiskStore implements OrderedStore {
     return this.#unwritten.reduce((sum, { bytes }) => sum + bytes, this.#openTree?.changedBytes ?? 0);
   }
 
-  /** A save writes its changes twice, and all pipelines share the disk. */
   get unsavedBytesMax(): number {
-    return Math.max(256 << 10, (this.#engine.freeBytes ?? Infinity) / 64);
+    return unwrittenBytesFor(this.#engine.freeBytes ?? Infinity);
   }
 
   get(key: string): string | null {

@@ -15,7 +15,7 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { preciseMs } from '../../kit/clock.ts';
-import { spaceAt } from '../shared/free-space.ts';
+import { spaceAt } from '../../kit/free-space.ts';
 import type { Engine } from './disk-store.ts';
 import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
 
@@ -136,6 +136,7 @@ export class SqliteEngine implements Engine {
   async write(records: RecordChanges): Promise<void> {
     try {
       const { put, putMany, remove } = this.#open();
+      this.#checkRoom(records);
       this.#writeFailure = null;
       this.#database.exec('BEGIN');
       let turnEndMs = 0;
@@ -160,6 +161,14 @@ export class SqliteEngine implements Engine {
       // After a failure too, or the write-ahead log would keep a full disk full. The next write tries again.
       await this.#shrink().catch(() => {});
     }
+  }
+
+  /** A write that does not fit twice, in the log and in the file, would take the last space from the compaction that frees some. */
+  #checkRoom(records: RecordChanges): void {
+    let bytes = 0;
+    for (const text of records.values()) bytes += text?.length ?? 0;
+    if (bytes > PAGES_PER_TURN * PAGE_BYTES && 2 * bytes > (spaceAt(this.#path)?.freeBytes ?? Infinity))
+      throw new Error('the disk is full');
   }
 
   async #shrink(): Promise<void> {

@@ -47,7 +47,6 @@ import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
 import { scanPartition, scanTopic } from './consume/topic-scan.ts';
-import type { Volume } from './disk/disk-usage.ts';
 import { Upkeep } from './disk/upkeep.ts';
 import type { ReadBudget } from './event-count.ts';
 import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.ts';
@@ -82,8 +81,8 @@ export interface EventLogOptions {
   readonly run: string;
   /** After a restore: new records and producers get no lower number. */
   readonly firstOffset?: number | undefined;
-  /** @internal The disk to watch. */
-  readonly volume?: Volume | undefined;
+  /** @internal Its disk is watched. */
+  readonly dataDir?: string | undefined;
 }
 
 /** Services that in-process members and Kafka clients share, so that both can join the same group. */
@@ -142,7 +141,7 @@ export class EventLog implements EventLogAccess {
     this.#placement = new OwnerPlacement({ hosts, znodes: this.#znodes, seams, signal, topics: this.#topics });
     this.upkeep = new Upkeep({
       ...this.groupServices,
-      volume: options.volume,
+      dataDir: options.dataDir,
       topics: this.#topics,
       groupsOf: async (topic) => [
         ...((await groupsByTopic([topic], this.groupServices)).get(topic) ?? []),

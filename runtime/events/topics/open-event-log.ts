@@ -5,7 +5,6 @@ import type { Log } from '../../kit/logger.ts';
 import { chance } from '../../kit/random.ts';
 import type { ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { systemClock } from '../shared/seams.ts';
-import { volumeOf } from './disk/disk-usage.ts';
 import { EventLog } from './event-log.ts';
 import type { MemoryParts } from './owners/memory-hosts.ts';
 import { type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
@@ -41,6 +40,5 @@ export async function openEventLog({
     log: { info: (text: string) => log('info', text), warn: (text: string) => log('warn', text) },
   };
   const run = `${wallMs().toString(36)}${Math.floor(chance() * 2 ** 24).toString(36)}`;
-  const volume = inMemory || dataDir === undefined ? undefined : volumeOf(dataDir);
-  return new EventLog({ znodes, hosts, seams, run, firstOffset, volume });
+  return new EventLog({ znodes, hosts, seams, run, firstOffset, dataDir: inMemory ? undefined : dataDir });
 }

@@ -11,6 +11,7 @@
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { DISK_HOLD_MS } from '../../../../core/events/disk/disk-level.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
@@ -58,6 +59,7 @@ import { waitingTenants } from '../tenants/tenant-status.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
 import type { BlockWatch } from './block-watch.ts';
+import { diskHoldOf } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import { WorkMeter } from './work-meter.ts';
 
@@ -367,6 +369,8 @@ export class Sink implements IntakeReader {
     const { counts, ready } = this.#scheduler;
     const { waitingSinceMs, problem: commitProblem, index } = this.#committer;
     const nowMs = seams.clock.elapsedMs();
+    const disk = diskHoldOf(intake, this.tasks);
+    if (disk?.problem != null) return { cause: 'commit-waits', detail: disk.problem };
     return stallOf({
       readProblem: intake.problem,
       loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
@@ -633,7 +637,8 @@ export class Sink implements IntakeReader {
     this.#scheduler.wake(now);
     intake.markTimers();
     this.#gate.step();
-    const mayStart = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;
+    const waitsForDisk = diskHoldOf(intake, this.tasks)?.holds === 'everything';
+    const mayStart = !this.isPaused && !waitsForDisk && !this.#entries.isFull && !this.#isErasingEntries;
     if (mayStart && this.#tick === 'waiting') this.#executor.start(now);
     if (mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     this.#executor.settleExpired();
@@ -641,14 +646,15 @@ export class Sink implements IntakeReader {
     this.tasks?.step(now, mayStart);
     if (this.#loads !== intake.loads) this.#onLoaded();
     this.#cancels.step(now.elapsedMs);
-    intake.readAhead(now);
+    if (!waitsForDisk) intake.readAhead(now);
     const isBlocked = !this.isPaused && this.#isBlocked;
     if (isBlocked) this.#scheduler.relieve(now.elapsedMs, runner.load.meanMs ?? 0);
     // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
     const indexMs = this.#committer.index.waitMs();
     this.#committer.run();
     intake.pullIfRoom();
-    this.#setAlarm(this.#waitMs(now, indexMs, isBlocked), now);
+    const waitMs = this.#waitMs(now, indexMs, isBlocked);
+    this.#setAlarm(waitsForDisk ? Math.min(DISK_HOLD_MS, waitMs ?? Infinity) : waitMs, now);
     const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
     if (!this.#isQuiet || isWaiting || (!this.isPaused && !intake.hasRoom)) this.#monitor.watch();
     this.#wake();

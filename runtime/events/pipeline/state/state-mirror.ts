@@ -127,6 +127,11 @@ export class StateMirror {
     return this.#status === 'ready' || this.#status === 'absent';
   }
 
+  /** Whether more is unsaved than its disk should have to take at once. */
+  get isSaveLate(): boolean {
+    return this.#store.unsavedBytes > 2 * (this.#store.unsavedBytesMax ?? Infinity);
+  }
+
   get counts(): RecordCounts {
     return this.#records.counts;
   }

@@ -8,6 +8,12 @@
  * A task is busy from its beginning until its call has ended and all its writes are over, and only then can it begin again.
  */
 
+import {
+  DISK_HOLD_MS,
+  runningTasksFor,
+  SMALL_DISK_BYTES,
+  unwrittenBytesFor,
+} from '../../../../core/events/disk/disk-level.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
 import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
@@ -146,6 +152,10 @@ export class TaskAttempts {
       const next = queue.peek(now.elapsedMs);
       const task = next && records.read(next.ref);
       if (task === null) break;
+      if (this.diskProblem !== null) {
+        queue.nextMs = Math.min(queue.nextMs, now.elapsedMs + DISK_HOLD_MS);
+        break;
+      }
       if (!gate.admitsTask(task, intake.store.keys.committed(task.key), this.size, now.elapsedMs)) {
         this.gateProblem = gate.problem;
         break;
@@ -153,6 +163,19 @@ export class TaskAttempts {
       this.#begin(task, now);
     }
     for (const attempt of this.#unsent) this.#run(attempt);
+  }
+
+  /** Why the disk lets no more tasks start; null if it does. */
+  get diskProblem(): string | null {
+    const { intake, outcomes } = this.#options;
+    const disk = intake.topic.propagator.diskGate;
+    if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return null;
+    const { freeBytes } = disk;
+    const isWriting = intake.store.mirror.isSaveLate || outcomes.heldChars > unwrittenBytesFor(freeBytes);
+    const isCrowded = isWriting || this.size >= runningTasksFor(freeBytes);
+    return (
+      disk.problemAt('tight') ?? (isCrowded ? 'the disk has little room for results, so fewer tasks run at once' : null)
+    );
   }
 
   #begin(stored: StoredTask, { wallMs, elapsedMs }: Instant): void {

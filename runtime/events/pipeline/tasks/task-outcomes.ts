@@ -66,6 +66,10 @@ export class TaskOutcomes implements CommitPart {
     this.#memory = threadBudget.workAccount(USEFUL_BYTES, options.signal);
   }
 
+  get heldChars(): number {
+    return this.#heldChars;
+  }
+
   get held(): number {
     return this.#held.size;
   }

@@ -1,9 +1,8 @@
-/** Measures the data directory and its disk. Files may come and go meanwhile. */
+/** Measures the data directory. Files may come and go meanwhile. */
 
 import fs from 'node:fs';
 import { join } from 'node:path';
-import type { DiskSpace } from '../../../../core/events/disk/disk-level.ts';
-import { spaceAt } from '../../shared/free-space.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 
 export interface DiskUsage {
   readonly ownBytes: number;
@@ -13,42 +12,42 @@ export interface DiskUsage {
   readonly ensemble: number;
 }
 
-/** Tests replace it. */
-export interface Volume {
-  readonly path: string;
-  /** Null if the file system does not say. */
-  space(): DiskSpace | null;
-  usage(): Promise<DiskUsage>;
-}
+/** Our deepest files are `events/<topic>/<partition>/<segment>`. */
+const DEPTH_MAX = 4;
+/** A few milliseconds. With asynchronous calls, a burst could fill the disk before a busy thread has the result. */
+const FILES_PER_TURN = 500;
 
-export function volumeOf(path: string): Volume {
-  return { path, space: () => spaceAt(path), usage: () => usageOf(path) };
-}
-
-async function usageOf(path: string): Promise<DiskUsage> {
+export async function usageOf(path: string): Promise<DiskUsage> {
   const usage = { ownBytes: 0, largestSegmentBytes: 0, topics: new Map<string, number>(), stores: 0, ensemble: 0 };
-  await walk(path, [], ([folder, topic = '', ...rest], bytes) => {
+  let count = 0;
+  for (const names of filesIn(path, [])) {
+    if (++count % FILES_PER_TURN === 0) await nextTurn();
+    const [folder, topic = ''] = names;
+    const bytes = orElse(0, () => fs.statSync(join(path, ...names)).size);
     if (folder === 'stores') usage.stores += bytes;
-    else if (folder === 'events') {
-      // Journals are brief, and a backup's links share their bytes with the segments.
-      if (rest.length !== 2 || topic.startsWith('@')) return;
+    else if (folder === 'events' && names.length === DEPTH_MAX) {
       usage.topics.set(topic, (usage.topics.get(topic) ?? 0) + bytes);
       usage.largestSegmentBytes = Math.max(usage.largestSegmentBytes, bytes);
-    } else if (folder === 'version-2' || topic === 'version-2') usage.ensemble += bytes;
-    else return;
+    } else if (names.includes('version-2')) usage.ensemble += bytes;
+    else continue;
     usage.ownBytes += bytes;
-  });
+  }
   return usage;
 }
 
-/** Our deepest files are `events/<topic>/<partition>/<segment>`. */
-const DEPTH_MAX = 4;
+function* filesIn(root: string, names: readonly string[]): Generator<readonly string[]> {
+  for (const entry of orElse([], () => fs.readdirSync(join(root, ...names), { withFileTypes: true }))) {
+    const path = [...names, entry.name];
+    if (entry.isFile()) yield path;
+    // Journals are brief, and a backup's links share their bytes with the segments.
+    else if (entry.isDirectory() && path.length < DEPTH_MAX && !entry.name.startsWith('@')) yield* filesIn(root, path);
+  }
+}
 
-async function walk(root: string, names: string[], onFile: (names: string[], bytes: number) => void): Promise<void> {
-  const entries = await fs.promises.readdir(join(root, ...names), { withFileTypes: true }).catch(() => []);
-  const measure = async (path: string[]): Promise<void> =>
-    onFile(path, (await fs.promises.stat(join(root, ...path)).catch(() => null))?.size ?? 0);
-  await Promise.all(entries.filter((entry) => entry.isFile()).map(({ name }) => measure([...names, name])));
-  for (const entry of entries)
-    if (entry.isDirectory() && names.length + 1 < DEPTH_MAX) await walk(root, [...names, entry.name], onFile);
+function orElse<Value>(otherwise: Value, read: () => Value): Value {
+  try {
+    return read();
+  } catch {
+    return otherwise;
+  }
 }

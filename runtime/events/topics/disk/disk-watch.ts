@@ -17,8 +17,9 @@ import {
 } from '../../../../core/events/disk/disk-level.ts';
 import { diskProblem, FIXES, partText, sizeText } from '../../../../core/events/disk/disk-text.ts';
 import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
+import { spaceAt } from '../../../kit/free-space.ts';
 import type { Seams } from '../../shared/seams.ts';
-import type { DiskUsage, Volume } from './disk-usage.ts';
+import { type DiskUsage, usageOf } from './disk-usage.ts';
 
 /** Until the next look, the fastest writer (1 GB per second) takes at most a sixteenth of the free space. */
 const FREE_BYTES_PER_MS = 16_000_000;
@@ -30,7 +31,7 @@ const REMIND_MS = 6 * 3_600_000;
 const LARGEST_COUNT = 3;
 
 interface DiskWatchOptions {
-  readonly volume: Volume;
+  readonly dataDir: string;
   readonly seams: Seams;
   readonly fixOf: (topic: string) => string;
   /** `rules` has changed. */
@@ -54,6 +55,11 @@ export class DiskWatch implements DiskGate {
     this.#options = options;
   }
 
+  get freeBytes(): number {
+    this.look();
+    return this.#facts?.freeBytes ?? Infinity;
+  }
+
   /** @param comingBytes  that are not on the disk yet */
   problemAt(wanted: DiskLevel, comingBytes = 0): string | null {
     this.look();
@@ -62,7 +68,7 @@ export class DiskWatch implements DiskGate {
     if (isAtLeast(this.rules.level, wanted)) return this.#problemOf(facts);
     // They may reach into the reserve, so that the level, the log and the status follow before anything is refused.
     if (comingBytes === 0 || facts.freeBytes - comingBytes >= 0.75 * reserveOf(facts)) return null;
-    return `the disk is too full for ${sizeText(comingBytes)} of events at once: ${this.#options.volume.path} has ${sizeText(facts.freeBytes)} free, and the reserve is ${sizeText(reserveOf(facts))}`;
+    return `the disk is too full for ${sizeText(comingBytes)} of events at once: ${this.#options.dataDir} has ${sizeText(facts.freeBytes)} free, and the reserve is ${sizeText(reserveOf(facts))}`;
   }
 
   /** Null if the file system does not report its space. */
@@ -81,10 +87,10 @@ export class DiskWatch implements DiskGate {
   }
 
   look(): void {
-    const { volume, seams, onChange } = this.#options;
+    const { dataDir, seams, onChange } = this.#options;
     const nowMs = seams.clock.elapsedMs();
     if (nowMs < this.#nextLookMs) return;
-    const space = volume.space();
+    const space = spaceAt(dataDir);
     const freeBytes = space?.freeBytes ?? Infinity;
     this.#nextLookMs = nowMs + Math.min(LOOK_MS_MAX, 1 + freeBytes / FREE_BYTES_PER_MS);
     const { ownBytes = 0, largestSegmentBytes = 0 } = this.#usage ?? {};
@@ -100,35 +106,42 @@ export class DiskWatch implements DiskGate {
 
   /** The log waits for it, so that it has the sizes of this moment. */
   async #measureIfDue(freeBytes: number, nowMs: number): Promise<void> {
-    const { volume, seams } = this.#options;
+    const { dataDir, seams } = this.#options;
     const hasChanged = Math.abs(freeBytes - this.#measured.freeBytes) > freeBytes / 32;
-    const isNews = this.rules.level !== this.#logged.level;
+    const isNews = this.#isNews;
     if (nowMs < this.#measured.nextMs + (isNews ? -PAUSE.maxMs : hasChanged ? 0 : MEASURE_EVERY_MS)) return;
     this.#measured = { freeBytes, nextMs: Infinity };
-    this.#usage = await volume.usage();
+    this.#usage = await usageOf(dataDir);
+    this.#nextLookMs = -Infinity;
+    this.look();
     const endMs = seams.clock.elapsedMs();
     this.#measured = { freeBytes, nextMs: endMs + Math.min(PAUSE.maxMs, PAUSE.factor * (endMs - nowMs)) };
     this.#log(endMs);
-    this.#nextLookMs = -Infinity;
+  }
+
+  /** A full disk goes up and down with each compaction, so only its worst level counts. */
+  get #isNews(): boolean {
+    const { level } = this.rules;
+    return isAtLeast(level, 'full') ? !isAtLeast(this.#logged.level, level) : level !== this.#logged.level;
   }
 
   #log(nowMs: number): void {
     const { level } = this.rules;
     const before = this.#logged;
     if (this.#facts === null) return;
-    if (level === before.level && (level === 'ok' || nowMs < before.atMs + REMIND_MS)) return;
+    if (!this.#isNews && (level === 'ok' || nowMs < before.atMs + REMIND_MS)) return;
     this.#logged = { level, atMs: nowMs };
     const { log } = this.#options.seams;
     const free = `the disk has ${sizeText(this.#facts.freeBytes)} free`;
-    if (isAtLeast(level, before.level))
+    if (isAtLeast(level, before.level) || isAtLeast(level, 'full'))
       log.warn([this.#problemOf(this.#facts), ...this.#largest().map(partText)].join('; '));
     // A warning, so that it shows wherever the refusal did.
-    else if (isAtLeast(before.level, 'full') && !isAtLeast(level, 'full')) log.warn(`${free}, and takes events again`);
+    else if (isAtLeast(before.level, 'full')) log.warn(`${free}, and takes events again`);
     else log.info(free);
   }
 
   #problemOf(facts: DiskFacts): string | null {
-    return diskProblem(this.rules.level, { ...facts, path: this.#options.volume.path, reserveBytes: reserveOf(facts) });
+    return diskProblem(this.rules.level, { ...facts, path: this.#options.dataDir, reserveBytes: reserveOf(facts) });
   }
 
   #largest(): DiskStatus['largest'] {

@@ -7,7 +7,6 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicLog } from '../topic-log.ts';
-import type { Volume } from './disk-usage.ts';
 import { DiskWatch } from './disk-watch.ts';
 import { keepHandledMsOf, removeHandled } from './handled-retention.ts';
 
@@ -17,7 +16,7 @@ const REMOVE_EVERY_MS = 60_000;
 
 interface UpkeepOptions {
   /** Absent in memory. */
-  readonly volume?: Volume | undefined;
+  readonly dataDir?: string | undefined;
   readonly topics: ReadonlyMap<string, TopicLog>;
   /** Those with offsets or members. */
   readonly groupsOf: (topic: string) => Promise<readonly string[]>;
@@ -45,24 +44,23 @@ export class Upkeep {
   readonly #removals = new WeakMap<TopicLog, Removals>();
 
   constructor(options: UpkeepOptions) {
-    const { volume, seams, topics } = options;
+    const { dataDir, seams, topics } = options;
     const onChange = (): void => topics.forEach(sendRules);
     this.#options = options;
-    this.disk = volume ? new DiskWatch({ volume, seams, onChange, fixOf: (topic) => this.#fixOf(topic) }) : null;
+    this.disk = dataDir ? new DiskWatch({ dataDir, seams, onChange, fixOf: (topic) => this.#fixOf(topic) }) : null;
   }
 
   /** Its timer does not keep the process alive. */
   start(readersOf: ReadersOf): void {
-    const timer = setInterval(() => void this.tick(readersOf), TICK_MS).unref();
+    const timer = setInterval(() => this.#tick(readersOf), TICK_MS).unref();
     this.#options.signal.addEventListener('abort', () => clearInterval(timer), { once: true });
     this.disk?.look();
   }
 
-  /** Never rejects. */
-  async tick(readersOf: ReadersOf): Promise<void> {
+  #tick(readersOf: ReadersOf): void {
     this.disk?.look();
-    const topics = [...this.#options.topics.values()].filter((topic) => keepHandledMsOf(topic) !== null);
-    await Promise.all(topics.map((topic) => this.#removeIfDue(topic, readersOf)));
+    for (const topic of this.#options.topics.values())
+      if (keepHandledMsOf(topic) !== null) void this.#removeIfDue(topic, readersOf);
   }
 
   /** A pipeline has opened the topic. */
