@@ -67,7 +67,7 @@ export class TaskOutcomes implements CommitPart {
   }
 
   get heldChars(): number {
-    return this.#heldChars;
+    return this.#memory.bytes;
   }
 
   get held(): number {
