@@ -18,12 +18,13 @@ import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
 import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
 import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
-import type { EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
+import type { EventLogAccess, TopicReading } from '../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { SerialQueues } from '../../../core/kit/serial-queue.ts';
 import type { DamagedPartition, EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
+import type { AppendingPropagator } from '../shared/batch-commits.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
@@ -182,7 +183,7 @@ export class EventLog implements EventLogAccess {
   }
 
   /** For propagators: opens a topic whose subscriptions use the given `reading` options. */
-  async topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<Propagator> {
+  async topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<AppendingPropagator> {
     const release = this.#uses.begin(name);
     const topic = await this.#openGrown(name, settings, reading.defaults).catch((error: unknown) => {
       release();
@@ -195,6 +196,7 @@ export class EventLog implements EventLogAccess {
       batchMax: topic.batchMax,
       publish: (events, signal, onDuplicates) => topic.publish(events, signal, onDuplicates),
       prepare: (events, signal) => topic.prepare(events, signal),
+      ...(topic.partitions.length === 1 && { append: (events) => topic.append(events) }),
       faultOf: (event) => topic.faultOf(event),
       scan: (signal) => scanTopic(topic.partitions, signal),
       scanFrom: async ({ offset }, signal) =>

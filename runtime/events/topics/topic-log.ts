@@ -205,6 +205,19 @@ export class TopicLog implements Propagator {
     return Object.assign(part, { duplicates: events.filter((event) => !fresh.has(event)) });
   }
 
+  /** @internal See `AppendingPropagator`. Like `prepare`, it finishes work, so it waits for no space. */
+  append(events: readonly CloudEvent[]): Promise<void> | null {
+    if (this.partitions.length > 1 || this.#looksForRepetitions || this.#paused !== null) return null;
+    const bytes = events.reduce((sum, event) => sum + eventBytes(event), 0);
+    if (bytes > SHARE_BYTES) return null;
+    this.#options.budget.claim(bytes);
+    this.#writes += 1;
+    return this.#publishShares([{ partition: this.partition(0), events, bytes }]).then((refused) => {
+      this.#endWrite(bytes);
+      for (const failure of refused.values()) throw failure;
+    });
+  }
+
   /** Like `prepare`, but for a copy: the caller chooses the partitions, and there is no deduplication. */
   async prepareCopy(copied: readonly CopiedEvents[], signal: AbortSignal): Promise<PreparedPart> {
     const shares = copied.map(({ partition, events, timesMs }): Share => {

@@ -49,12 +49,13 @@ export class MarkedTransaction {
   #part: TransactionPart | null = null;
   /** Whether a request is out. */
   #isOut = false;
-  #hasWarned = false;
+  readonly #patiently: ReturnType<typeof patienceOf>;
 
   constructor(ground: TransactionGround, { number, changes, openPart }: TransactionContent) {
     this.#ground = ground;
     this.#changes = new Map([...changes, [ground.marker, { type: 'put', data: number } as const]]);
     this.#openPart = openPart;
+    this.#patiently = patienceOf(ground);
   }
 
   /** Resolves once it is applied. Rejects when it never will be; or with the signal's reason, and then the outcome is unknown. */
@@ -110,16 +111,16 @@ export class MarkedTransaction {
       throw new RangeError(`${ops.length} znodes need ${bytes} bytes, more than ${frameBytesMax}`);
     }
   }
+}
 
-  #patiently<Result>(call: () => Promise<Result>): Promise<Result> {
-    const { seams, signal } = this.#ground;
-    return retry(call, { time: seams, signal, onFailure: (error) => this.#warnOnce(error) });
-  }
-
-  #warnOnce(error: unknown): void {
-    if (!this.#hasWarned) this.#ground.seams.log.warn(`waits: ${String(error)}`);
-    this.#hasWarned = true;
-  }
+/** Returns a function that repeats calls while their failures are temporary. It logs the first failure. */
+export function patienceOf({ seams, signal }: TransactionGround) {
+  let hasWarned = false;
+  const onFailure = (error: unknown): void => {
+    if (!hasWarned) seams.log.warn(`waits: ${String(error)}`);
+    hasWarned = true;
+  };
+  return <Result>(call: () => Promise<Result>): Promise<Result> => retry(call, { time: seams, signal, onFailure });
 }
 
 /** What the operations take on the wire, with more than enough for what surrounds path and data. */

@@ -1,6 +1,7 @@
 /**
  * Writes a pipeline's transactions, one after another and each exactly once (`marked-transaction.ts`): effects on znodes, together with
  * what durable propagators contribute, which is events to publish and offsets to commit (`transaction.ts`).
+ * One that writes only to the state topic of a `log` is a plain batch instead, which takes one sync. This is the only place that chooses.
  *
  * The caller decides what goes into one. While the ensemble is unavailable it waits, and back-pressure stops the generator.
  */
@@ -13,8 +14,8 @@ import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { foldEffects } from './effect-plan.ts';
-import { MarkedTransaction, type TransactionGround } from './marked-transaction.ts';
-import { NO_WRITES, openPart, type TopicWrites } from './transaction.ts';
+import { MarkedTransaction, patienceOf, type TransactionGround } from './marked-transaction.ts';
+import { commitBatch, isState, NO_WRITES, openPart, type TopicWrites } from './transaction.ts';
 import { ZnodeCache } from './znode-cache.ts';
 
 interface TransactionWriterOptions {
@@ -74,11 +75,16 @@ export class TransactionWriter {
   async #write(effects: readonly ZnodeEffect[], writes: TopicWrites): Promise<void> {
     const { signal } = this.#closing;
     signal.throwIfAborted();
+    const request = { writes, subscription: this.#subscription, fence: this.#fence, signal };
+    const isOnlyState =
+      effects.length === 0 && this.#fence === null && writes.publishes.every((one) => isState(one, this.#subscription));
+    const mayBeBatch = isOnlyState && writes.publishes.length > 0 && writes.settles.length === 0;
+    if (mayBeBatch && (await patienceOf(this.#ground)(() => commitBatch(request)))) return;
     this.#sequence += 1;
     await new MarkedTransaction(this.#ground, {
       number: JSON.stringify({ run: this.#run, commit: this.#sequence }),
       changes: foldEffects(effects),
-      openPart: () => openPart({ writes, subscription: this.#subscription, fence: this.#fence, signal }),
+      openPart: () => openPart(request),
     }).run();
   }
 }

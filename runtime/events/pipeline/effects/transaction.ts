@@ -11,6 +11,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 
 /** A topic whose propagator can prepare. */
@@ -19,6 +20,8 @@ interface PreparingTopic {
   /** The maximum number of events per transaction. */
   readonly batchMax: number;
   prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart>;
+  readonly canAppend?: boolean;
+  append?(events: readonly CloudEvent[]): Promise<void> | null;
 }
 
 export interface TopicEvents {
@@ -65,6 +68,32 @@ export async function openPart({ writes, subscription, fence = null, signal }: P
   } catch (error) {
     joinParts(parts).aborted();
     throw error;
+  }
+}
+
+/** Whether the subscription's positions can be committed together with these events. */
+export function isState({ topic }: TopicEvents, subscription: CompleteSubscription | null): boolean {
+  return topic.name === subscription?.positions?.stateTopic && topic.canAppend === true;
+}
+
+/**
+ * Commits writes to the state topic alone as one batch. Throws like `openPart`. After the signal's reason, the outcome is unknown.
+ * @returns false, with nothing written, if they cannot be one batch
+ */
+export async function commitBatch({ writes, subscription, signal }: PartRequest): Promise<boolean> {
+  const { publishes, settles, guards = [], isCurrent } = writes;
+  const [state] = byTopic(publishes);
+  if (state === undefined || subscription?.positions == null) return false;
+  rejectDuplicates(settles);
+  const held = await subscription.positions.hold(settles, guards);
+  try {
+    signal.throwIfAborted();
+    if (isCurrent?.() === false) throw new FencedError('a partition has moved');
+    const committing = held.commitBy(() => state.topic.append?.(state.events) ?? null);
+    if (committing !== null) await raceAbort(committing, signal);
+    return committing !== null;
+  } finally {
+    held.aborted();
   }
 }
 

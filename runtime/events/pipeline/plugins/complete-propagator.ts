@@ -5,19 +5,21 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import type { Propagator, ScanStart, Subscription } from '../../../../core/hooks/steps.ts';
+import type { Propagator, ScanStart } from '../../../../core/hooks/steps.ts';
+import type { AppendingPropagator, NotingSubscription } from '../../shared/batch-commits.ts';
 
 export type CompletePropagator = Readonly<ReturnType<typeof completePropagator>>;
 export type CompleteSubscription = Readonly<ReturnType<typeof completeSubscription>>;
 
 const NO_ASSIGNMENTS: ReadonlyMap<number, number> = new Map();
 
-export function completePropagator(given: Propagator) {
+export function completePropagator(given: AppendingPropagator) {
   return {
     guarantee: given.guarantee,
     external: given.external,
     diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,
+    canAppend: given.append !== undefined,
     canScan: given.scan !== undefined,
     hasWrittenEnds: given.writtenEnds !== undefined,
     hasCursor: given.cursor !== undefined,
@@ -31,6 +33,7 @@ export function completePropagator(given: Propagator) {
     problem: () => given.problem?.() ?? null,
     prepare: (events: readonly CloudEvent[], signal: AbortSignal) =>
       given.prepare?.(events, signal) ?? missing('prepare'),
+    append: (events: readonly CloudEvent[]) => given.append?.(events) ?? null,
     scan: (signal: AbortSignal) => given.scan?.(signal) ?? [],
     scanFrom: (start: ScanStart, signal: AbortSignal) => given.scanFrom?.(start, signal) ?? Promise.resolve(null),
     cursor: (from: 'start' | 'end', signal: AbortSignal) => given.cursor?.(from, signal) ?? missing('cursor'),
@@ -42,12 +45,13 @@ export function completePropagator(given: Propagator) {
   };
 }
 
-export function completeSubscription(given: Subscription) {
+export function completeSubscription(given: NotingSubscription) {
   return {
     isTransactional: given.progress !== undefined,
     /** Without them, this member has every partition, always. */
     hasAssignments: given.assignments !== undefined,
     hasOffsets: given.offsetsOf !== undefined,
+    positions: given.positions ?? null,
     pull: (max: number) => given.pull(max),
     settle: (deliveries: readonly Delivery[]) => given.settle(deliveries),
     progress: (deliveries: readonly Delivery[], guarded: readonly number[]) =>

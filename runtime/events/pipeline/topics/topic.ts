@@ -144,6 +144,16 @@ export class Topic {
     };
   }
 
+  /** Whether it is a topic of the event log that stores events as they are. */
+  get canAppend(): boolean {
+    return this.propagator.canAppend && this.#schema === null;
+  }
+
+  /** See `AppendingPropagator`. */
+  append(events: readonly CloudEvent[]): Promise<void> | null {
+    return this.propagator.append(events)?.then(() => this.#show(events)) ?? null;
+  }
+
   /** Rejects with the signal's reason when aborted; slices accepted before that stay published. */
   async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     await publishInSlices(events, this.batchMax, (slice) => this.#publishSlice(slice, signal));

@@ -8,8 +8,8 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
 import type { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
-import type { TransactionPart } from '../../../../core/hooks/steps.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
+import type { HeldOffsets } from '../../shared/batch-commits.ts';
 import { type OffsetCommits, type OffsetHolder, offsetsOf, type SettledOffsets } from './offset-commits.ts';
 import type { PulledEvent } from './partition-cursor.ts';
 import { UnsettledBytes } from './unsettled-bytes.ts';
@@ -166,7 +166,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     this.#commits.hurry();
   }
 
-  async progress(deliveries: readonly Delivery[], guarded: readonly number[] = []): Promise<TransactionPart> {
+  async progress(deliveries: readonly Delivery[], guarded: readonly number[] = []): Promise<HeldOffsets> {
     const isVoid = (): boolean => deliveries.some((delivery) => this.#isVoid(delivery));
     const offsets = offsetsOf(deliveries, guarded);
     const part = await this.#commits.progress(this, offsets, isVoid);

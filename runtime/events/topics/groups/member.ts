@@ -6,7 +6,9 @@
 import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
-import type { PartitionOffsets, Subscription } from '../../../../core/hooks/steps.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
+import type { NotingSubscription, Positions } from '../../shared/batch-commits.ts';
 import type { Partition } from '../partition.ts';
 import { GroupMember } from './group-member.ts';
 import type { OffsetCommits } from './offset-commits.ts';
@@ -14,6 +16,7 @@ import { type CursorEvents, PartitionCursor } from './partition-cursor.ts';
 
 /** What a member needs from its group. */
 interface MembersGroup {
+  readonly name: string;
   lag(): number;
   lags(): readonly { readonly partition: number; readonly lag: number }[];
   leave(member: Member): Promise<void>;
@@ -42,7 +45,7 @@ interface MemberOptions {
   readonly pause: (ms: number) => Promise<void>;
 }
 
-export class Member extends GroupMember<PartitionCursor> implements Subscription {
+export class Member extends GroupMember<PartitionCursor> implements NotingSubscription {
   readonly #options: MemberOptions;
   #closing: Promise<void> | null = null;
   #isServing = false;
@@ -54,6 +57,13 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   constructor(options: MemberOptions) {
     super(options);
     this.#options = options;
+  }
+
+  get positions(): Positions {
+    return {
+      stateTopic: stateTopicOf(this.#options.group.name),
+      hold: (deliveries, guarded) => this.progress(deliveries, guarded),
+    };
   }
 
   /** Assigns a partition to the member, starting at this position. */

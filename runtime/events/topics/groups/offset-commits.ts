@@ -12,8 +12,8 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
-import type { TransactionPart } from '../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import type { HeldOffsets } from '../../shared/batch-commits.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import { CommitPace } from './commit-pace.ts';
 import type { GroupOffsets } from './group-offsets.ts';
@@ -99,7 +99,7 @@ export class OffsetCommits {
   }
 
   /** @throws FencedError if one of the deliveries no longer belongs to the member */
-  async progress(member: OffsetHolder, settles: SettledOffsets, isVoid: () => boolean): Promise<TransactionPart> {
+  async progress(member: OffsetHolder, settles: SettledOffsets, isVoid: () => boolean): Promise<HeldOffsets> {
     const { offsets, group } = this.#options;
     const end = await offsets.acquire(settles.keys());
     try {
@@ -127,7 +127,7 @@ export class OffsetCommits {
   }
 
   /** @param end  releases the partitions' offsets */
-  #partOf(member: OffsetHolder, moves: readonly Move[], end: () => void): TransactionPart {
+  #partOf(member: OffsetHolder, moves: readonly Move[], end: () => void): HeldOffsets {
     const { offsets } = this.#options;
     const parts = this.#parts.get(member) ?? new Set();
     this.#parts.set(member, parts);
@@ -148,6 +148,14 @@ export class OffsetCommits {
       ops: moves.map(({ partition, committed }) => offsets.opOf(partition, committed)),
       committed: () => conclude(true),
       aborted: giveUp,
+      commitBy(append) {
+        if (!parts.has(giveUp)) throw new FencedError('the member has left its group');
+        const appending = append();
+        if (appending === null) return null;
+        // No version can fence a batch, so a member that leaves keeps the offsets until the answer.
+        parts.delete(giveUp);
+        return appending.finally(end);
+      },
     };
   }
 

@@ -1,0 +1,30 @@
+/** What the event log offers beyond the contract of all propagators, so that a commit to the state topic alone is one batch (E390). */
+
+import type { Delivery } from '../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+
+export interface AppendingPropagator extends Propagator {
+  /** Writes one batch, all or nothing. Resolves once it is durable. Returns null, and writes nothing, if that cannot be one batch. */
+  append?(events: readonly CloudEvent[]): Promise<void> | null;
+}
+
+export interface NotingSubscription extends Subscription {
+  readonly positions?: Positions;
+}
+
+/** A member's positions, as commits to its group's state topic move them. */
+export interface Positions {
+  readonly stateTopic: string;
+  /** Like `Subscription.progress`. */
+  hold(deliveries: readonly Delivery[], guarded: readonly number[]): Promise<HeldOffsets>;
+}
+
+export interface HeldOffsets extends TransactionPart {
+  /**
+   * Commits by a batch instead of the `ops`, unless `append` returns null. The partitions cannot move until the batch is answered,
+   * and `aborted` no longer has an effect.
+   * @throws FencedError if the member has left
+   */
+  commitBy(append: () => Promise<void> | null): Promise<void> | null;
+}
