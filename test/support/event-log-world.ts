@@ -19,6 +19,8 @@ export interface EventLogParts {
   readonly znodes?: MapZnodes;
   /** Default: that of the machine. */
   readonly clock?: Clock;
+  /** As after a restore. */
+  readonly firstOffset?: number | undefined;
 }
 
 export class EventLogWorld {
@@ -30,7 +32,7 @@ export class EventLogWorld {
   readonly #live = new Set([1, 2]);
   #onChange: () => void = () => undefined;
 
-  constructor({ files, directory, znodes, clock = systemClock }: EventLogParts) {
+  constructor({ files, directory, znodes, clock = systemClock, firstOffset }: EventLogParts) {
     this.znodes = znodes ?? new MapZnodes();
     const warn = (text: string): void => void this.lines.push(text);
     this.log = new EventLog({
@@ -52,6 +54,7 @@ export class EventLogWorld {
       },
       seams: { clock, random: Math.random, log: { info: warn, warn } },
       run: 'test',
+      firstOffset,
     });
   }
 

@@ -36,6 +36,8 @@ export interface CommittedOffset extends GroupPosition {
   readonly client?: ClientNote;
   /** The version that this znode got at the last seek. Absent if there has been no seek. */
   readonly seek?: number | undefined;
+  /** No position note that counts is below this offset of the group's state topic. Absent if no member of the event log has written it. */
+  readonly notesFrom?: number | undefined;
 }
 
 export const EMPTY_GROUP: GroupState = Object.freeze({ generation: 0, members: Object.freeze({}) });
@@ -69,9 +71,17 @@ export function membersOf(names: readonly string[], assignment: Assignment): Gro
   return members;
 }
 
-/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4}`; the last three are optional. */
-export function encodeOffset({ offset, generation, member, ahead, client, seek }: CommittedOffset): Uint8Array {
-  return jsonBytes({ offset, generation, member, ...(ahead.length === 0 ? {} : { ahead }), client, seek });
+/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4,"notesFrom":9}`; the last four are optional. */
+export function encodeOffset({
+  offset,
+  generation,
+  member,
+  ahead,
+  client,
+  seek,
+  notesFrom,
+}: CommittedOffset): Uint8Array {
+  return jsonBytes({ offset, generation, member, ...(ahead.length === 0 ? {} : { ahead }), client, seek, notesFrom });
 }
 
 /** @throws EventZnodeError */
@@ -83,6 +93,7 @@ export function parseOffset(path: string, data: Uint8Array): CommittedOffset {
     member: typeof fields.member === 'string' ? fields.member : '',
     ahead: ranges(path, fields.ahead ?? []),
     ...(fields.seek === undefined ? {} : { seek: wholeNumber(path, fields, 'seek') }),
+    ...(fields.notesFrom === undefined ? {} : { notesFrom: wholeNumber(path, fields, 'notesFrom') }),
     ...(fields.client === undefined ? {} : { client: clientNote(path, propertiesOf(fields.client)) }),
   };
 }

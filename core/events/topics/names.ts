@@ -4,12 +4,13 @@
  *     /threadkeeper/topics/<topic>                     settings (topic-settings.ts)
  *     /threadkeeper/topics/<topic>/partitions/<p>      owner and its epoch (partition-owner.ts)
  *     /threadkeeper/topics/<topic>/copied              how far a copy from another log has come (copied-from.ts)
+ *     /threadkeeper/topics/<topic>/noted-<other>       a state topic may have position notes of the other topic (position-note.ts)
  *     /threadkeeper/groups/<group>/<topic>             members and assignment (group-state.ts)
  *     /threadkeeper/groups/<group>/<topic>/<p>         committed offset (group-state.ts)
  *     /threadkeeper/group-members/<group>              Kafka clients in the group, for a restart (kafka/groups/saved-group.ts)
  *     /threadkeeper/transactions/<producer id>         the last transaction of the producer that was committed (outcome.ts)
  *     /threadkeeper/transactional-ids/<id>             the transactions of a Kafka client (kafka/transactions/transaction-znode.ts)
- *     /threadkeeper/producer-ids                       the first number that no producer has
+ *     /threadkeeper/producer-ids                       the data format, and the first number that no producer has
  *     /threadkeeper/cluster-id                         how Kafka's clients tell this ensemble from others
  *
  * A name becomes part of a znode path and of a file path. Kafka's rule for names is safe for both.
@@ -46,6 +47,10 @@ export function partitionPath(topic: string, partition: number): string {
 
 export function copiedPath(topic: string): string {
   return `${TOPICS_PATH}/${topic}/copied`;
+}
+
+export function notedPath(stateTopic: string, topic: string): string {
+  return `${TOPICS_PATH}/${stateTopic}/noted-${topic}`;
 }
 
 /** Groups of Kafka clients may have any name: one that `checkName` refuses is escaped. */

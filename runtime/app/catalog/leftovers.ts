@@ -56,6 +56,7 @@ async function countUnsettled(
   isCounted: (delivery: Delivery) => boolean = () => true,
 ): Promise<{ readonly count: number; readonly hasRead: boolean }> {
   const paths = Array.from({ length: topic.partitions }, (_, partition) => `${topic.offsetsPath(group)}/${partition}`);
+  await topic.saveOffsets?.(group);
   const found = await znodes.readMany(paths);
   const positions = paths.map((path, at) =>
     found[at] == null ? { offset: 0, ahead: [] } : parseOffset(path, found[at].data),

@@ -25,6 +25,8 @@ export interface StoredTopic {
   readonly partitions: number;
   /** The znode above a group's offsets. */
   offsetsPath(group: string): string;
+  /** Brings those znodes up to date. Absent if they always are. */
+  saveOffsets?(group: string): Promise<void>;
   scan(): AsyncIterable<readonly CloudEvent[]>;
   /** The committed events from these offsets to the present end. */
   readFrom(offsets: readonly number[]): AsyncIterable<readonly Delivery[]>;
@@ -75,6 +77,7 @@ export class StoredTopics {
     return await act({
       partitions: topic.partitions.length,
       offsetsPath: (group) => groupPath(group, name),
+      saveOffsets: (group) => log.saveOffsets(name, group),
       scan: () => scanTopic(topic.partitions, this.#options.signal),
       readFrom: (offsets) =>
         until(

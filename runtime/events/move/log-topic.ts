@@ -2,7 +2,9 @@
 
 import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
+import { isPositionEvent } from '../../../core/events/groups/position-note.ts';
 import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { checkName, offsetPath } from '../../../core/events/topics/names.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { readPiece } from '../topics/consume/topic-reader.ts';
@@ -32,15 +34,20 @@ export class LogTopic implements MoveSide {
 
   /** @throws Error for an event that does not read any more, unless its loss was accepted: a copy without it would not be one */
   async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
+    // Position notes mean nothing in another log. The groups' offsets carry them.
+    const isState = this.#topic.name.endsWith(stateTopicOf(''));
     for (let at = from; at < end; ) {
       const { events, next, problems, isAccepted } = await readPiece(
         this.#topic.partition(partition),
         { from: at, bytesMax: READ_BYTES },
-        (logged) => ({ offset: logged.offset, timeMs: logged.timeMs, record: logged.record(), origin: null }),
+        (logged) =>
+          isState && isPositionEvent(logged.event())
+            ? null
+            : { offset: logged.offset, timeMs: logged.timeMs, record: logged.record(), origin: null },
       );
       if (problems.length > 0 && isAccepted !== true)
         throw new Error(`${this.name} cannot be read whole: ${problems.join('; ')}`);
-      yield events.filter(({ offset }) => offset < end);
+      yield events.flatMap((one) => (one !== null && one.offset < end ? one : []));
       at = next;
     }
   }
@@ -52,6 +59,7 @@ export class LogTopic implements MoveSide {
 
   async groups(): Promise<readonly MovedGroup[]> {
     const { name, partitions } = this.#topic;
+    await this.#log.saveOffsets(name);
     const groups = (await this.#log.groups(name)).map(async ({ group }) => {
       const paths = partitions.map(({ index }) => offsetPath(group, name, index));
       const found = await this.#log.znodes.readMany(paths);

@@ -18,9 +18,13 @@ export interface Positions {
   readonly stateTopic: string;
   /** Like `Subscription.progress`. */
   hold(deliveries: readonly Delivery[], guarded: readonly number[]): Promise<HeldOffsets>;
+  /** Resolves once the offsets' znodes have all that batches have committed. */
+  save(): Promise<void>;
 }
 
 export interface HeldOffsets extends TransactionPart {
+  /** The position notes, which belong into the same commit to the state topic. */
+  notes(): readonly CloudEvent[];
   /**
    * Commits by a batch instead of the `ops`, unless `append` returns null. The partitions cannot move until the batch is answered,
    * and `aborted` no longer has an effect.

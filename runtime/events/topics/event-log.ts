@@ -371,6 +371,11 @@ export class EventLog implements EventLogAccess {
     );
   }
 
+  /** @internal Call it before you read the offsets of a topic's groups from their znodes: see `ConsumerGroup.saveOffsets`. */
+  async saveOffsets(topic: string, group?: string): Promise<void> {
+    for (const one of await this.#findGroups([topic])) if (one.name === (group ?? one.name)) await one.saveOffsets();
+  }
+
   /** See `ConsumerGroup.unreadGaps`. */
   async unreadGaps({ group, topic }: Pick<GroupSummary, 'group' | 'topic'>, budget: ReadBudget): Promise<number> {
     return (await this.#groups.get(`${group}/${topic}`)?.unreadGaps(budget)) ?? 0;
@@ -547,6 +552,7 @@ export class EventLog implements EventLogAccess {
     const entries = new Map(groups.map((group) => [group, new OperatorEntries()]));
     // Before the pause, because a state topic may have millions of keys.
     await this.#readEntries(entries);
+    for (const group of groups) await group.saveOffsets();
     const resume = open.pauseWrites();
     try {
       if (groups.length > 0) await catchUp(open, groups, { clock, signal: this.#closing.signal });
@@ -698,6 +704,7 @@ export class EventLog implements EventLogAccess {
       partitions: topic.partitions,
       znodes: this.#znodes,
       offsets: this.groupServices.offsets.of(name, topic.name),
+      findTopic: (other) => this.findTopic(other),
       coordinator: this.groupServices.coordinator,
       pendingOffsets: (group) => this.clientTransactions.pendingOffsets(group),
       seams,

@@ -84,6 +84,7 @@ export class ClientOffsets {
     group: string,
     wanted: readonly TopicPartition[] | null,
   ): Promise<ReadonlyMap<TopicPartition, CommittedOffset>> {
+    await this.#offsets.saveNoted(group);
     const found = await this.#find(group, wanted ?? (await this.#partitionsOf(group)));
     return new Map(Array.from(found, ([name, { committed }]) => [name, committed]));
   }

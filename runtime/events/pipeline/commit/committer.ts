@@ -24,6 +24,7 @@ import { NEVER, type StoreRecord } from '../../../../core/events/state/record-fo
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
@@ -154,6 +155,13 @@ export class Committer implements Commits {
         this.#settlingSinceMs = this.settling === 0 ? null : seams.clock.elapsedMs();
         onChange();
       });
+  }
+
+  /** Resolves once others can see the offsets that batches have committed, or the sink closes. The notes keep them in any case. */
+  async saveOffsets(): Promise<void> {
+    const { intake, signal } = this.#options;
+    const saving = intake.subscription.positions?.save();
+    if (saving !== undefined) await raceAbort(saving, signal).catch(() => {});
   }
 
   /** Starts a transaction if there is work and none is in progress. */

@@ -78,8 +78,7 @@ export class TransactionWriter {
     const request = { writes, subscription: this.#subscription, fence: this.#fence, signal };
     const isOnlyState =
       effects.length === 0 && this.#fence === null && writes.publishes.every((one) => isState(one, this.#subscription));
-    const mayBeBatch = isOnlyState && writes.publishes.length > 0 && writes.settles.length === 0;
-    if (mayBeBatch && (await patienceOf(this.#ground)(() => commitBatch(request)))) return;
+    if (isOnlyState && (await patienceOf(this.#ground)(() => commitBatch(request)))) return;
     this.#sequence += 1;
     await new MarkedTransaction(this.#ground, {
       number: JSON.stringify({ run: this.#run, commit: this.#sequence }),

@@ -12,6 +12,7 @@ import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import type { HeldOffsets } from '../../shared/batch-commits.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 
 /** A topic whose propagator can prepare. */
@@ -59,8 +60,14 @@ export async function openPart({ writes, subscription, fence = null, signal }: P
   const { publishes, settles, guards = [], isCurrent } = writes;
   rejectDuplicates(settles);
   try {
-    for (const { topic, events } of byTopic(publishes)) parts.push(await topic.prepare(events, signal));
-    if (settles.length + guards.length > 0 && subscription?.isTransactional === true) {
+    const topics = byTopic(publishes);
+    const state = topics.find((one) => isState(one, subscription));
+    // A transaction has position notes too, in case the ensemble loses its offsets.
+    const held = state && (await subscription?.positions?.hold(settles, guards));
+    if (held) parts.push(held);
+    for (const one of topics)
+      parts.push(await one.topic.prepare(held && one === state ? withNotes(one, held) : one.events, signal));
+    if (!held && settles.length + guards.length > 0 && subscription?.isTransactional === true) {
       parts.push(await subscription.progress(settles, guards));
     }
     if (isCurrent?.() === false) throw new FencedError('a partition has moved');
@@ -89,12 +96,17 @@ export async function commitBatch({ writes, subscription, signal }: PartRequest)
   try {
     signal.throwIfAborted();
     if (isCurrent?.() === false) throw new FencedError('a partition has moved');
-    const committing = held.commitBy(() => state.topic.append?.(state.events) ?? null);
+    const committing = held.commitBy(() => state.topic.append?.(withNotes(state, held)) ?? null);
     if (committing !== null) await raceAbort(committing, signal);
     return committing !== null;
   } finally {
     held.aborted();
   }
+}
+
+/** Notes come first: a store of keys recognizes its topic by the last record, and an erase has to be able to remove that. */
+function withNotes({ events }: TopicEvents, held: HeldOffsets): readonly CloudEvent[] {
+  return [...held.notes(), ...events];
 }
 
 /** Both lists, the part's first. Both may create the same missing parents, so duplicates are removed. */

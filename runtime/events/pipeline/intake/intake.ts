@@ -23,6 +23,7 @@ import { Scheduler, type SchedulerSettings } from '../../../../core/events/sched
 import type { PartitionLoad } from '../../../../core/events/scheduling/task-retry.ts';
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import { instantOf, type Seams } from '../../shared/seams.ts';
@@ -529,6 +530,8 @@ export class Intake {
     const { store } = this;
     this.#mayHaveRedrives = false;
     this.#takeMarks(await store.query(() => store.notes(CANCEL_NOTES)), () => {});
+    // A start comes here before it has partitions. The event log assigns them after it has read the position notes.
+    if (this.subscription.positions !== null) await raceAbort(this.subscription.joined(), this.#closing.signal);
   }
 
   /** @param restore  gives the scheduler events that the marks may cover */

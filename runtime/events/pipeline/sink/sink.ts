@@ -567,7 +567,8 @@ export class Sink implements IntakeReader {
       const isAtRest = !isBusy() && intake.isStarted && intake.isAtRest;
       // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
       const lag = isAtRest ? ((await this.lag()) ?? 0) : Infinity;
-      if (lag <= this.#scheduler.creditsAside + this.#storedDue && !isBusy()) return;
+      if (lag <= this.#scheduler.creditsAside + this.#storedDue && !isBusy())
+        return await this.#committer.saveOffsets();
       if (isBusy() || (this.isPaused && !isAtRest)) await this.#change();
       else if (isAtRest) await seams.clock.wait(LAG_MS, signal).catch(() => {}); // closed
     }
@@ -577,6 +578,7 @@ export class Sink implements IntakeReader {
   async untilHandlersFinish(): Promise<void> {
     this.#quietWaits += 1;
     await this.#until(() => this.#isQuiet);
+    await this.#committer.saveOffsets();
     this.#quietWaits -= 1;
   }
 

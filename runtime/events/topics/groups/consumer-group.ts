@@ -27,8 +27,7 @@ import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { GROUPS_PATH, groupPath } from '../../../../core/events/topics/names.ts';
 import { parentOf } from '../../../../core/kit/path.ts';
 import type { EventLogReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
-import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
-import type { Seams } from '../../shared/seams.ts';
+import { creationsOf } from '../../shared/event-znodes.ts';
 import { countGaps, type ReadBudget } from '../event-count.ts';
 import type { Partition } from '../partition.ts';
 import { exactLags, type PartitionLag } from './exact-lag.ts';
@@ -37,26 +36,19 @@ import type { GroupOffsets } from './group-offsets.ts';
 import { Member } from './member.ts';
 import { OffsetCommits } from './offset-commits.ts';
 import { offsetAtPlace, type StartPosition } from './place.ts';
+import { PositionNotes, type PositionNotesOptions } from './position-notes.ts';
 
 const ASSIGN_AGAIN_MS = 1000;
 
-export interface GroupOptions {
-  readonly group: string;
-  readonly topic: string;
-  readonly partitions: readonly Partition[];
-  readonly znodes: EventZnodes;
-  readonly offsets: GroupOffsets;
+export interface GroupOptions extends PositionNotesOptions {
   /** Assigns the partitions. */
   readonly coordinator: GroupCoordinator;
   /** Offsets of a group that an open transaction of a Kafka client may still change. */
   readonly pendingOffsets: (
     group: string,
   ) => Promise<readonly { readonly topic: string; readonly partition: number }[]>;
-  readonly seams: Seams;
   /** A name that no other member has ever had. */
   readonly newMemberName: () => string;
-  /** Aborted when the event log closes. */
-  readonly signal: AbortSignal;
 }
 
 export interface MembershipOptions {
@@ -77,6 +69,7 @@ export interface Rebalance {
 
 export class ConsumerGroup {
   readonly name: string;
+  readonly notes: PositionNotes;
   readonly #options: GroupOptions;
   readonly #offsets: GroupOffsets;
   readonly #commits: OffsetCommits;
@@ -88,8 +81,8 @@ export class ConsumerGroup {
   #from: readonly Promise<StartPosition>[] = [];
   #assigning: Promise<void> | null = null;
   #isStale = false;
-  /** Whether the last change of the assignment failed, which is logged once. */
-  #hasFailed = false;
+  /** Why the last change of the assignment failed, which is logged once. */
+  problem: string | null = null;
   #generation = 0;
   #lastRebalance: Rebalance | null = null;
   #rebalances = 0;
@@ -101,12 +94,15 @@ export class ConsumerGroup {
     this.#options = options;
     const { group, znodes, offsets, coordinator } = options;
     this.#offsets = offsets;
+    this.notes = new PositionNotes(options);
+    offsets.saveNoted = () => this.notes.save();
     this.#unfollow = coordinator.follow(group, () => {
       if (this.#isNeeded()) void this.#reassign();
     });
     this.#commits = new OffsetCommits({
       group,
       offsets: this.#offsets,
+      notes: this.notes,
       znodes,
       generation: () => this.#generation,
       holderOf: (partition) => {
@@ -259,6 +255,12 @@ export class ConsumerGroup {
     await this.#withLocks(partitions, () => this.#offsets.readAll(partitions));
   }
 
+  /** Resolves once the znodes have every committed position, also after a crash. @throws Error if the state topic is unreadable */
+  async saveOffsets(): Promise<void> {
+    await this.notes.recover();
+    await this.notes.save();
+  }
+
   /** Moves to another position, in all partitions or in one. Unsettled deliveries are discarded. */
   async seek(place: StartPosition, partition?: number): Promise<void> {
     const chosen = this.#options.partitions.filter(({ index }) => partition === undefined || index === partition);
@@ -276,8 +278,9 @@ export class ConsumerGroup {
   async continueAt(positions: readonly (GroupPosition | null)[]): Promise<void> {
     await this.#setOffsets(this.#options.partitions, async (one) => {
       const position = positions[one.index] ?? null;
-      const known = await this.#offsets.read(one.index);
-      if (position === null) return known === null ? null : { ...known.committed, seek: 0 };
+      await this.#offsets.read(one.index);
+      const known = this.notes.positionOf(one.index);
+      if (position === null) return known === null ? null : { ...known, seek: 0 };
       return { ...(await this.#committedAt(one, { offset: position.offset })), ahead: position.ahead, seek: 0 };
     });
   }
@@ -290,6 +293,7 @@ export class ConsumerGroup {
     const { coordinator } = this.#options;
     // They would continue where they are, and commit that.
     if (coordinator.hasClients(this.name)) throw new Error(`group ${this.name} has Kafka clients: stop them first`);
+    await this.notes.recover();
     await this.#options.znodes.ensure(groupPath(this.name, this.#options.topic), encodeGroup(EMPTY_GROUP));
     await this.#withLocks(
       chosen.map(({ index }) => index),
@@ -299,11 +303,14 @@ export class ConsumerGroup {
           this.#released.delete(index);
         }
         const places = await Promise.all(chosen.map(committedOf));
-        const moves = chosen.flatMap(({ index }, at) => (places[at] ? [{ index, committed: places[at] }] : []));
+        const { notesFrom } = this.notes;
+        const moves = chosen.flatMap(({ index }, at) =>
+          places[at] ? [{ index, committed: { ...places[at], notesFrom } }] : [],
+        );
         const ops = moves.map(({ index, committed }) => this.#offsets.opOf(index, committed));
         const outcome = ops.length === 0 ? 'committed' : await this.#options.znodes.commit(ops);
         for (const { index, committed } of moves) {
-          if (outcome === 'committed') this.#offsets.applied(index, committed);
+          if (outcome === 'committed') this.#onSaved(index, committed);
           else this.#offsets.forget(index);
         }
         if (outcome === 'conflict')
@@ -316,6 +323,11 @@ export class ConsumerGroup {
     const known = await this.#offsets.read(partition.index);
     const { member = '', generation = this.#generation } = known?.committed ?? {};
     return { offset: await offsetAtPlace(partition, place), ahead: [], member, generation };
+  }
+
+  #onSaved(partition: number, committed: CommittedOffset): void {
+    this.#offsets.applied(partition, committed);
+    this.notes.onSaved(partition);
   }
 
   #release(partition: number, member: Member): void {
@@ -350,7 +362,7 @@ export class ConsumerGroup {
         await Promise.resolve();
         if (!(await this.#assign())) this.#isStale = true;
       }
-      this.#hasFailed = false;
+      this.problem = null;
     } catch (error) {
       this.#tryAgainLater(error);
     }
@@ -360,8 +372,9 @@ export class ConsumerGroup {
   #tryAgainLater(error: unknown): void {
     const { seams, topic, signal } = this.#options;
     if (signal.aborted) return;
-    if (!this.#hasFailed) seams.log.warn(`group ${this.name} of ${topic} waits for its partitions: ${String(error)}`);
-    this.#hasFailed = true;
+    const problem = `group ${this.name} of ${topic} waits for its partitions: ${String(error)}`;
+    if (this.problem === null) seams.log.warn(problem);
+    this.problem = problem;
     this.#assignLater();
   }
 
@@ -379,6 +392,7 @@ export class ConsumerGroup {
     const { topic, znodes, coordinator } = this.#options;
     const path = groupPath(this.name, topic);
     const paths = [parentOf(path), path];
+    await this.notes.recover();
     const found = await znodes.readMany(paths);
     const znode = found[1] ?? null;
     if (znode === null) await znodes.ensure(GROUPS_PATH);
@@ -417,7 +431,7 @@ export class ConsumerGroup {
       if (outcome === 'conflict') return false;
       this.#generation = generation;
       for (const { partition, committed } of granted) {
-        this.#offsets.applied(partition.index, committed);
+        this.#onSaved(partition.index, committed);
         this.#released.delete(partition.index);
         this.#members.get(committed.member)?.grant(partition, committed);
       }
@@ -446,7 +460,7 @@ export class ConsumerGroup {
     const partition = this.#options.partitions[index];
     if (partition === undefined) throw new RangeError(`there is no partition ${index}`);
     const known = this.#offsets.known(index);
-    const place: GroupPosition & Pick<CommittedOffset, 'client'> = known?.committed ?? {
+    const place: GroupPosition & Pick<CommittedOffset, 'client'> = this.notes.positionOf(index) ?? {
       offset: await offsetAtPlace(partition, (await this.#from[index]) ?? 'start'),
       ahead: [],
     };
@@ -455,18 +469,21 @@ export class ConsumerGroup {
     const isLast = released !== undefined && released.member === known?.committed.member;
     const settled = isLast ? combinePlaces(place, released.tracker.placeWith()) : {};
     const { offset, ahead } = await this.#withinLog(partition, { ...place, ...settled });
-    return { partition, committed: { ...place, offset, ahead, member, generation } };
+    return { partition, committed: { ...place, offset, ahead, member, generation, notesFrom: this.notes.notesFrom } };
   }
 
   /** Without fsync, a machine that went down may have lost events that were already read. New events get their offsets. */
   async #withinLog(partition: Partition, place: GroupPosition): Promise<GroupPosition> {
-    if (partition.servedBy === null || place.offset <= partition.highWater) return place;
+    const reached = place.ahead.at(-1)?.[1] ?? place.offset;
+    if (partition.servedBy === null || reached <= partition.highWater) return place;
     const end = await partition.latestEnd();
-    if (end === null || place.offset <= end) return place;
+    if (end === null || reached <= end) return place;
     const { seams, topic } = this.#options;
-    const lost = `offsets ${end} to ${place.offset - 1} of ${topic}/${partition.index} were read, and are lost`;
-    seams.log.warn(`group ${this.name}: ${lost}; it resumes at offset ${end}`);
-    return { offset: end, ahead: [] };
+    const lost = `offsets ${end} to ${reached - 1} of ${topic}/${partition.index} were read, and are lost`;
+    const offset = Math.min(place.offset, end);
+    seams.log.warn(`group ${this.name}: ${lost}; it resumes at offset ${offset}`);
+    const ahead = place.ahead.filter(([first]) => first < end);
+    return { offset, ahead: ahead.map(([first, next]) => [first, Math.min(next, end)]) };
   }
 
   async #withLocks<Result>(partitions: readonly number[], act: () => Promise<Result>): Promise<Result> {

@@ -174,7 +174,9 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
       part.committed();
       this.#onSettled(offsets);
     };
-    return { ...part, committed };
+    const commitBy: HeldOffsets['commitBy'] = (append) =>
+      part.commitBy(append)?.then(() => this.#onSettled(offsets)) ?? null;
+    return { ...part, committed, commitBy };
   }
 
   #onSettled(offsets: SettledOffsets, committed?: Promise<void>): void {

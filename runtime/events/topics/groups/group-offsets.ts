@@ -19,6 +19,8 @@ export interface KnownOffset {
 }
 
 export class GroupOffsets {
+  /** Writes the positions that only notes have to the znodes: see position-notes.ts. */
+  saveNoted = (): Promise<void> => Promise.resolve();
   readonly #znodes: EventZnodes;
   readonly #pathOf: (partition: number) => string;
   readonly #onApplied: (partition: number, committed: CommittedOffset) => void;
@@ -123,12 +125,13 @@ export class GroupOffsets {
     this.#seeks.set(partition, known.committed.seek ?? 0);
   }
 
-  /** Every commit carries the last seek forward. A Kafka client that commits where a pipeline did is a tool that sets the offset. */
+  /** Every commit carries `seek` and `notesFrom` forward. A Kafka client that commits where a pipeline did is a tool that sets the offset. */
   #withSeek(partition: number, committed: CommittedOffset): CommittedOffset {
     const before = this.#known.get(partition)?.committed;
     const isByTool = committed.client !== undefined && before !== undefined && before.client === undefined;
     const seek = isByTool ? this.nextSeek(partition) : (committed.seek ?? before?.seek);
-    return seek === committed.seek ? committed : { ...committed, seek };
+    const notesFrom = committed.notesFrom ?? before?.notesFrom;
+    return seek === committed.seek && notesFrom === committed.notesFrom ? committed : { ...committed, seek, notesFrom };
   }
 
   /** The znode may have changed: the next use reads it again. */
@@ -161,6 +164,11 @@ export class OffsetsOfGroups {
     const offsets = new GroupOffsets(this.#znodes, (partition) => offsetPath(group, topic, partition));
     topics.set(topic, offsets);
     return offsets;
+  }
+
+  /** Call it before you show the group's znodes to others. */
+  async saveNoted(group: string): Promise<void> {
+    for (const offsets of this.#groups.get(group)?.values() ?? []) await offsets.saveNoted();
   }
 
   /** Its znodes were removed. */

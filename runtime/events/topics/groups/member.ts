@@ -6,17 +6,19 @@
 import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
 import type { NotingSubscription, Positions } from '../../shared/batch-commits.ts';
 import type { Partition } from '../partition.ts';
 import { GroupMember } from './group-member.ts';
 import type { OffsetCommits } from './offset-commits.ts';
 import { type CursorEvents, PartitionCursor } from './partition-cursor.ts';
+import type { PositionNotes } from './position-notes.ts';
 
 /** What a member needs from its group. */
 interface MembersGroup {
-  readonly name: string;
+  readonly notes: PositionNotes;
+  readonly problem: string | null;
+  settled(): Promise<void>;
   lag(): number;
   lags(): readonly { readonly partition: number; readonly lag: number }[];
   leave(member: Member): Promise<void>;
@@ -32,6 +34,7 @@ const BULK_BYTES = 32 << 10;
 const PRODUCER_TURNS = 3;
 /** With this many bytes in batches that are unpacked and partly pulled, those are finished before another is unpacked. */
 const UNPACKED_BYTES_MAX = 8 << 20;
+const JOIN_LOOK_MS = 200;
 
 interface MemberOptions {
   readonly name: string;
@@ -60,9 +63,11 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
   }
 
   get positions(): Positions {
+    const { notes } = this.#options.group;
     return {
-      stateTopic: stateTopicOf(this.#options.group.name),
-      hold: (deliveries, guarded) => this.progress(deliveries, guarded),
+      stateTopic: notes.stateTopic,
+      hold: (...held) => notes.ready()?.then(() => this.progress(...held)) ?? this.progress(...held),
+      save: () => notes.save(),
     };
   }
 
@@ -93,6 +98,16 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
 
   override pull(max: number): Promise<readonly Delivery[] | null> {
     return this.#closing === null ? super.pull(max) : Promise.resolve(null);
+  }
+
+  async joined(): Promise<void> {
+    const { group, pause } = this.#options;
+    for (await group.settled(); group.problem !== null && this.#closing === null; await group.settled())
+      await pause(JOIN_LOOK_MS);
+  }
+
+  problem(): string | null {
+    return this.#options.group.problem;
   }
 
   lag(): number {

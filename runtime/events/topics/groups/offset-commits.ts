@@ -2,7 +2,7 @@
  * Commits what members of a group have consumed: in transactions of its own, for many partitions at once, or as part of a handler's.
  *
  *     settle    one transaction for everything that was settled since the last one
- *     progress  operations for a larger transaction, which holds these offsets until it is over
+ *     progress  operations for a larger transaction, or notes for a batch, which holds these offsets until it is over
  *
  * A commit names its member, and the version of the offset's znode. If the znode names another member, the partition was taken from this
  * one: it is revoked, and the commit is refused.
@@ -11,12 +11,14 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { PositionNote } from '../../../../core/events/groups/position-note.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import { CommitPace } from './commit-pace.ts';
 import type { GroupOffsets } from './group-offsets.ts';
+import type { PositionNotes } from './position-notes.ts';
 
 /** A member as its commits see it. */
 export interface OffsetHolder {
@@ -36,6 +38,8 @@ export type SettledOffsets = ReadonlyMap<number, readonly number[]>;
 export interface OffsetCommitsOptions {
   readonly group: string;
   readonly offsets: GroupOffsets;
+  /** Absent for a topic on another broker. */
+  readonly notes?: PositionNotes;
   readonly znodes: EventZnodes;
   readonly generation: () => number;
   /** The member that reads the partition at the moment. */
@@ -128,34 +132,52 @@ export class OffsetCommits {
 
   /** @param end  releases the partitions' offsets */
   #partOf(member: OffsetHolder, moves: readonly Move[], end: () => void): HeldOffsets {
-    const { offsets } = this.#options;
+    const { offsets, notes } = this.#options;
     const parts = this.#parts.get(member) ?? new Set();
     this.#parts.set(member, parts);
-    const conclude = (wasCommitted: boolean): void => {
+    let noted: readonly PositionNote[] = [];
+    const settle = (unsaved: readonly PositionNote[]): void => {
+      for (const { settled, cursor } of moves) cursor.tracker.settle(settled);
+      if (noted.length > 0) notes?.onCommitted(unsaved);
+    };
+    const giveUp = (): void => {
       if (!parts.delete(giveUp)) return;
-      for (const { partition, committed, settled, cursor } of moves) {
-        if (!wasCommitted) offsets.forget(partition);
-        else {
-          offsets.applied(partition, committed);
-          cursor.tracker.settle(settled);
-        }
-      }
+      for (const { partition } of moves) offsets.forget(partition);
       end();
     };
-    const giveUp = (): void => conclude(false);
     parts.add(giveUp);
     return {
       ops: moves.map(({ partition, committed }) => offsets.opOf(partition, committed)),
-      committed: () => conclude(true),
+      committed() {
+        if (!parts.delete(giveUp)) return;
+        for (const { partition, committed } of moves) offsets.applied(partition, committed);
+        settle([]);
+        end();
+      },
       aborted: giveUp,
+      notes: () => {
+        noted = moves.filter(({ settled }) => settled.length > 0 || notes?.areDue).map((move) => this.#noteOf(move));
+        return noted.flatMap((note) => notes?.eventOf(note) ?? []);
+      },
       commitBy(append) {
         if (!parts.has(giveUp)) throw new FencedError('the member has left its group');
         const appending = append();
         if (appending === null) return null;
         // No version can fence a batch, so a member that leaves keeps the offsets until the answer.
         parts.delete(giveUp);
-        return appending.finally(end);
+        return appending.then(() => settle(noted)).finally(end);
       },
+    };
+  }
+
+  #noteOf({ partition, committed: { offset, ahead } }: Move): PositionNote {
+    const { offsets } = this.#options;
+    return {
+      partition,
+      offset,
+      ahead,
+      version: offsets.known(partition)?.version ?? -1,
+      seek: offsets.seekOf(partition),
     };
   }
 
@@ -218,7 +240,8 @@ export class OffsetCommits {
   }
 
   #committedBy(member: OffsetHolder, { offset, ahead }: GroupPosition): CommittedOffset {
-    return { offset, ahead, member: member.name, generation: this.#options.generation() };
+    const { generation, notes } = this.#options;
+    return { offset, ahead, member: member.name, generation: generation(), notesFrom: notes?.notesFrom };
   }
 }
 

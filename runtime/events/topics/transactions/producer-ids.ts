@@ -1,4 +1,9 @@
-/** Numbers for producers, each used only once: a process reserves a block of them by one znode. */
+/**
+ * Numbers for producers, each used only once: a process reserves a block of them by one znode.
+ *
+ * Every release reads that znode before it opens a topic, so it also has the data format. Releases before format 10 would ignore the
+ * position notes, and repeat events after a crash. They expect a number as `next`, and stop with what they find there.
+ */
 
 import { jsonBytes, parseJsonZnode, wholeNumber } from '../../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../../core/events/topics/names.ts';
@@ -6,6 +11,8 @@ import type { EventZnodes } from '../../shared/event-znodes.ts';
 
 /** A writer needs a new number after each refusal, handlers' transactions after 32,767 of them. */
 const BLOCK = 1_000_000;
+const DATA_FORMAT = 10;
+const FOR_OLDER_RELEASES = `data format ${DATA_FORMAT} needs a newer Threadkeeper: upgrade, and keep this znode`;
 
 export class ProducerIds {
   readonly #znodes: EventZnodes;
@@ -40,9 +47,13 @@ export class ProducerIds {
   async #reserve(): Promise<void> {
     for (;;) {
       const { data, version } = await this.#znodes.ensure(PRODUCER_IDS_PATH, jsonBytes({ next: 0 }));
-      const stored = wholeNumber(PRODUCER_IDS_PATH, parseJsonZnode(PRODUCER_IDS_PATH, data), 'next');
+      const fields = parseJsonZnode(PRODUCER_IDS_PATH, data);
+      if (Number(fields.format) > DATA_FORMAT)
+        throw new Error(`the data has format ${fields.format}, which needs a newer Threadkeeper`);
+      const stored = wholeNumber(PRODUCER_IDS_PATH, fields, fields.format === undefined ? 'next' : 'free');
       const next = Math.max(stored, this.#first);
-      const op = { type: 'set', path: PRODUCER_IDS_PATH, data: jsonBytes({ next: next + BLOCK }), version } as const;
+      const reserved = jsonBytes({ format: DATA_FORMAT, free: next + BLOCK, next: FOR_OLDER_RELEASES });
+      const op = { type: 'set', path: PRODUCER_IDS_PATH, data: reserved, version } as const;
       if ((await this.#znodes.commit([op])) === 'conflict') continue;
       this.#next = next;
       this.#end = next + BLOCK;

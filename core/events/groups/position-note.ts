@@ -1,0 +1,58 @@
+/**
+ * A position note: how far a pipeline has handled one partition, in the same commit as the state that results from it (E391).
+ *
+ *     type                     key                        data, as text/plain
+ *     threadkeeper.position    p/<partition>/<topic>      [topic id, version, seek, offset, ahead]
+ *
+ * A note names the version of the offset's znode that it builds on, and counts until that znode is written again. So a seek, a tool's
+ * commit and a move replace it without knowing of it. If the znode is older than that, the ensemble has lost writes (E392).
+ */
+
+import type { CloudEvent } from '../envelope/envelope.ts';
+import type { GroupPosition } from './offset-tracker.ts';
+
+const POSITION = 'threadkeeper.position';
+
+export interface PositionNote extends GroupPosition {
+  readonly partition: number;
+  readonly version: number;
+  readonly seek: number;
+}
+
+interface NotedTopic {
+  readonly name: string;
+  readonly id: string;
+}
+
+export function positionEvent(
+  topic: NotedTopic,
+  { partition, version, seek, offset, ahead }: PositionNote,
+): CloudEvent {
+  return {
+    specversion: '1.0',
+    id: `${partition}-${offset}`,
+    source: '/positions',
+    type: POSITION,
+    partitionkey: `p/${partition}/${topic.name}`,
+    datacontenttype: 'text/plain',
+    data: JSON.stringify([topic.id, version, seek, offset, ahead]),
+  };
+}
+
+export function isPositionEvent({ type }: CloudEvent): boolean {
+  return type === POSITION;
+}
+
+/** Null for any other event, and for a note of another topic, even one with the same name. */
+export function readPositionEvent(topic: NotedTopic, event: CloudEvent): PositionNote | null {
+  if (!isPositionEvent(event) || typeof event.data !== 'string') return null;
+  const [id, version, seek, offset, ahead] = JSON.parse(event.data);
+  const partition = Number(event.partitionkey?.split('/')[1]);
+  return id === topic.id ? { partition, version, seek, offset, ahead } : null;
+}
+
+/** @param version  of the offset's znode; -1 if it is missing */
+export function standingOf(note: PositionNote, version: number): 'replaced' | 'unsaved' | 'lost' {
+  if (note.version < version) return 'replaced';
+  return note.version === version ? 'unsaved' : 'lost';
+}
