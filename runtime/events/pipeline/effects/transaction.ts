@@ -3,7 +3,8 @@
  *
  * `openPart` lets every topic prepare its events and the subscription its offsets, and joins the results.
  * Topics are prepared in the order of their names, so that two pipelines that emit to the same two topics never
- * wait for each other. If one fails, those prepared before it are aborted.
+ * wait for each other. A state topic of the event log waits for nothing, so it goes beside them, and shares a sync with the first.
+ * If one fails, the others are aborted.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -65,8 +66,14 @@ export async function openPart({ writes, subscription, fence = null, signal }: P
     // A transaction has position notes too, in case the ensemble loses its offsets.
     const held = state && (await subscription?.positions?.hold(settles, guards));
     if (held) parts.push(held);
-    for (const one of topics)
-      parts.push(await one.topic.prepare(held && one === state ? withNotes(one, held) : one.events, signal));
+    const prepare = async (some: readonly TopicEvents[]): Promise<void> => {
+      for (const { topic, events } of some) parts.push(await topic.prepare(events, signal));
+    };
+    const outcomes = await Promise.allSettled([
+      prepare(topics.filter((one) => one !== state)),
+      prepare(state && held ? [{ ...state, events: withNotes(state, held) }] : []),
+    ]);
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
     if (!held && settles.length + guards.length > 0 && subscription?.isTransactional === true) {
       parts.push(await subscription.progress(settles, guards));
     }
