@@ -26,6 +26,7 @@ import { type HistoryDirectories, historyOf, type ReplicaDirectories } from './r
 import type { RecoveredState, ReplicaStorage, SnapshotSink, StorageListener } from './replica-storage.ts';
 import { SnapshotCompressor } from './snapshot-compression.ts';
 import { openSink } from './snapshot-files.ts';
+import { stopMarkPath, writeStopMark } from './stop-mark.ts';
 import type { StorageSettings } from './storage-settings.ts';
 import { TxnLog } from './txn-log.ts';
 
@@ -40,6 +41,8 @@ export interface FileStorageOptions {
   /** See TxnLogOptions. */
   readonly pendingBytesMax?: number;
   readonly fileSystem?: FileSystem;
+  /** Whether `close` records where the log ends: see stop-mark.ts. Default: no. */
+  readonly marksStop?: () => boolean;
 }
 
 interface ReplicaFilesOptions extends FileStorageOptions {
@@ -64,8 +67,14 @@ export function openReplicaFiles({ isAlone, log, onLogSynced, ...options }: Repl
   const { place, settings } = options;
   guardRoots(place.guardedRoots ?? []);
   const files = { ...place, fileSystem: nodeFileSystem };
+  const marksStop = (): boolean =>
+    isAlone && settings.forceSync && nodeFileSystem.exists(`${place.replicaPath}/events`);
   const open = (): OpenedStorage => {
-    const storage = openFileStorage({ ...options, fileSystem: meteredFileSystem(nodeFileSystem, onLogSynced) });
+    const storage = openFileStorage({
+      ...options,
+      marksStop,
+      fileSystem: meteredFileSystem(nodeFileSystem, onLogSynced),
+    });
     return { storage, recovered: recoverAndReport(storage, log) };
   };
   // The main thread has created the directories (data-directory.ts). If they are missing, so is what this replica had
@@ -149,6 +158,9 @@ class FileStorage implements ReplicaStorage {
   readonly #log: TxnLog;
   /** Names of snapshots that were loaded or written completely. The end of a compressed file does not show that. */
   readonly #sound = new Set<string>();
+  readonly #marksStop: FileStorageOptions['marksStop'];
+  /** The last txn that this process has made durable. */
+  #durable: Zxid | null = null;
   #mayVote: boolean;
   #hasSnapshot = false;
   #snapshot: SnapshotSink | null = null;
@@ -163,6 +175,7 @@ class FileStorage implements ReplicaStorage {
     this.#tree = options.tree ?? {};
     const { settings } = options;
     this.#settings = settings;
+    this.#marksStop = options.marksStop;
     prepareResync(this.#files);
     this.#mayVote = !needsResync(this.#files);
     const { listener } = options;
@@ -170,7 +183,10 @@ class FileStorage implements ReplicaStorage {
       fileSystem: this.#fileSystem,
       directory: this.#history.logs,
       beforeCreate: () => this.#ensureSnapshot(),
-      onDurable: (zxid) => listener.onDurable(zxid),
+      onDurable: (zxid) => {
+        this.#durable = zxid;
+        listener.onDurable(zxid);
+      },
       onFenced: (error) => listener.onFenced(error),
       settings,
       ...(options.pendingBytesMax === undefined ? {} : { pendingBytesMax: options.pendingBytesMax }),
@@ -267,6 +283,9 @@ class FileStorage implements ReplicaStorage {
       name: installName(zxid, this.#settings.snapshotCompression),
       compression: this.#settings.snapshotCompression,
       afterCommit: () => {
+        // A snapshot that you restore may be older than the mark.
+        this.#durable = null;
+        this.#fileSystem.remove(stopMarkPath(this.#history));
         const installed = finishInstall(this.#fileSystem, this.#history);
         this.#hasSnapshot = true;
         if (installed !== null) this.#sound.add(installed);
@@ -296,7 +315,9 @@ class FileStorage implements ReplicaStorage {
 
   close(): Promise<void> {
     this.#snapshot?.abort();
-    this.#closing ??= new Promise((resolve) => this.#log.close(resolve));
+    this.#closing ??= new Promise<void>((resolve) => this.#log.close(resolve)).then(() => {
+      if (this.#durable !== null && this.#marksStop?.()) writeStopMark(this.#fileSystem, this.#history, this.#durable);
+    });
     return this.#closing;
   }
 

@@ -22,6 +22,7 @@ import { readLog } from './log-reader.ts';
 import { type LoggedEntry, Replay } from './replay.ts';
 import { directoriesOf, type HistoryDirectories } from './replica-place.ts';
 import { isSnapshotDamage, looksComplete, readSnapshot } from './snapshot-files.ts';
+import { checkStopMark } from './stop-mark.ts';
 
 export interface RecoveredState {
   /** With the whole log applied, committed or not. Synchronising with the leader removes what was not. */
@@ -79,6 +80,7 @@ export function recoverDirectory(
       replay.take(log.path, entry, zxid, entryEnd);
     });
     if (log === logs[logs.length - 1]) {
+      checkStopMark(fileSystem, place, { path: log.path, offset: end, zxid: replay.lastZxid });
       finishLastLog(fileSystem, log, end);
       tornBytes = torn;
     }
@@ -96,6 +98,7 @@ export function recoverDirectory(
     throw new SnapshotUnusableError(directory, `newer snapshots cannot be loaded, and ${lost}`);
   }
   if (logs.length > 0) fileSystem.syncDirectorySync(place.logs);
+  else checkStopMark(fileSystem, place, { path: place.logs, offset: 0, zxid: replay.lastZxid });
   const epochs = recoverEpochs(fileSystem, directory, replay.lastZxid);
   return {
     tree: loaded.tree,

@@ -82,6 +82,8 @@ export interface EventLogOptions {
   readonly run: string;
   /** After a restore: new records and producers get no lower number. */
   readonly firstOffset?: number | undefined;
+  /** @internal */
+  readonly firstProducerId?: number;
   /** @internal Its disk is watched. */
   readonly dataDir?: string | undefined;
 }
@@ -150,7 +152,7 @@ export class EventLog implements EventLogAccess {
       ],
       isMoving: (topic) => this.#refusalOf(topic) !== null || this.#intakes.has(topic),
     });
-    this.#producerIds = new ProducerIds(this.#znodes, options.firstOffset);
+    this.#producerIds = new ProducerIds(this.#znodes, Math.max(options.firstOffset ?? 0, options.firstProducerId ?? 0));
     this.clientTransactions = new TransactionCoordinator({
       znodes: this.#znodes,
       newProducerId: () => this.newProducerId(),

@@ -5,6 +5,7 @@ import type { Log } from '../../kit/logger.ts';
 import { chance } from '../../kit/random.ts';
 import type { ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { systemClock } from '../shared/seams.ts';
+import { findLostTopics } from './admin/lost-topics.ts';
 import { EventLog } from './event-log.ts';
 import type { MemoryParts } from './owners/memory-hosts.ts';
 import { type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
@@ -40,5 +41,17 @@ export async function openEventLog({
     log: { info: (text: string) => log('info', text), warn: (text: string) => log('warn', text) },
   };
   const run = `${wallMs().toString(36)}${Math.floor(chance() * 2 ** 24).toString(36)}`;
-  return new EventLog({ znodes, hosts, seams, run, firstOffset, dataDir: inMemory ? undefined : dataDir });
+  // If the ensemble has lost the last reservation, an owner would take the first batch of a reused id for a duplicate.
+  const firstProducerId = inMemory ? 0 : Math.floor(wallMs()) * 1000;
+  const eventLog = new EventLog({
+    znodes,
+    hosts,
+    seams,
+    run,
+    firstOffset,
+    firstProducerId,
+    dataDir: inMemory ? undefined : dataDir,
+  });
+  if (!inMemory && dataDir !== undefined) await findLostTopics(eventLog.znodes, `${dataDir}/events`, seams.log);
+  return eventLog;
 }
