@@ -60,12 +60,12 @@ t('damaged state stops its pipeline, with the way out everywhere, until the loss
   shop.remove('data/stores');
   assert.match((await shop.verify()).stdout, ADVICE);
   await shop.start({ adminPort: 0 });
-  await readyzSays(503, /state in keep\.state\/0: .*offsets 6 to 6 are lost.*events losses keep\.state/);
+  await readyzSays(503, /state in keep\.state\/0: .*offsets 6 to 7 are lost.*events losses keep\.state/);
   assert.match((await shop.ask('status')).stdout, ADVICE);
   const waiting = shop.get('bob');
 
   const { stdout } = await shop.ask('events', 'losses', 'keep.state');
-  assert.match(stdout, /offsets 6 to 6 are lost\n {2}written after \S+ and before \S+\n/);
+  assert.match(stdout, /offsets 6 to 7 are lost\n {2}written after \S+ and before \S+\n/);
   assert.match(stdout, 'up to date: 1\nKeys that may be out of date, or should be deleted: 2\n  ada\n  bob\n');
   assert.match(stdout, `Nothing was changed. Restore a backup, or accept the loss for good: ${ADVICE} --accept`);
   await readyzSays(503, /state in keep\.state/);
@@ -87,7 +87,7 @@ t('a sound store is rebuilt once a read finds that its topic has lost records', 
   await shop.start({ adminPort: 0 });
   // Saving the store after this commit reads the end of the topic.
   await shop.runtime.publish('in', { type: 'set', partitionkey: 'di', data: 'new' });
-  await readyzSays(503, /state in keep\.state\/0: .*offsets 6 to 6 are lost/);
+  await readyzSays(503, /state in keep\.state\/0: .*offsets 6 to 7 are lost/);
   // The rebuild waits at the loss, before cy.
   await eventually(() => shop.runtime.pipelines.status().pipelines[0]?.keys === 2);
   await accept();
@@ -170,7 +170,7 @@ t('a backup of data format 4, whose manifest has no end offsets, verifies, is pr
   writeFileSync(path, JSON.stringify(manifest));
   shop.flip(LOG, 'outdated');
   await shop.start();
-  await backupFails(/offsets 0 to 0 are lost/);
+  await backupFails(/offsets 0 to 1 are lost/);
   await accept();
   await backUp();
 });

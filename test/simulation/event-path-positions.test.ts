@@ -88,12 +88,11 @@ class Life {
 }
 
 /** A renamed pipeline keeps its stored name. */
-async function configOf(name: string, timeoutMs = 60_000) {
-  const [account, ...others] = depositPipelines();
+async function configOf(name: string, concurrency = 4) {
   const inline = {
     propagator: 'log',
     topics: { deposits: { partitions: 2 } },
-    pipelines: [{ ...account, handler: { ...account?.handler, timeoutMs } }, ...others],
+    pipelines: depositPipelines({ concurrency }),
   };
   const { config, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
   const pipelines = config.pipelines.map((one) => (one.name === 'account' ? { ...one, name } : one));
@@ -185,7 +184,7 @@ class World {
     if (next === 'move') this.#life = await move(this.#life);
     if (this.#prng.chance(0.3)) this.#life = await Life.after(await this.#life.crash());
     const pipelines = await this.#life.start(next === 'rename' ? 'wallet' : 'account');
-    if (next === 'reload') await pipelines.reload({ wanted: (await configOf('account', 70_000)).config });
+    if (next === 'reload') await pipelines.reload({ wanted: (await configOf('account', 2)).config });
     if (next === 'erase')
       await pipelines.erase(Object.assign(this.#prng.pick(this.#accounts), { stored: 0, balance: 0 }).key);
     await requestAll(pipelines, 'read');

@@ -91,7 +91,7 @@ t('a group that is ahead of a log which has lost its end goes on there, and says
   await untilHas(member, PARTITIONS);
   await (await log.openTopic('t')).publish(eventsOf(10), signal);
   assert.is((await pullAtLeast(member, 10)).length, 10);
-  assert.match(lines.join('\n'), /group g: offsets 0 to 69 of t\/0 were read, and are lost; it resumes at offset 0/);
+  assert.match(lines.join('\n'), /group g: offsets 0 to 89 of t\/0 were read, and are lost; it resumes at offset 0/);
 });
 
 t('members that come in the same turn share one change', async () => {
