@@ -175,6 +175,7 @@ export class Runtime extends Operations {
     this.#ensemble = ensemble;
     this.#deleted = isHere(ensemble) ? ensemble.deleted : undefined;
     this.#log = log;
+    this.hostLog = log;
     this.#entryPoints = [page];
     this.#backup = backup;
     this.#keepsBacklog = !inMemory;

@@ -62,6 +62,7 @@ export class App extends Operations {
   /** @internal Use `defineApp`. */
   constructor(definition: Definition) {
     super();
+    this.hostLog = definition.options.log;
     this.#definition = definition;
     // After a hot reload, timers must not run the old code until the next call.
     if ([...apps().byDataDir.values()].some(({ isRunning }) => isRunning))

@@ -28,6 +28,7 @@ import type { PauseOptions } from '../../events/pipeline/lifecycle/pauses.ts';
 import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
+import type { Log } from '../../kit/logger.ts';
 import { filter } from '../../kit/rxjs.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import { streamResponseOf } from './stream-response.ts';
@@ -37,6 +38,9 @@ import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './tabl
 export interface RuntimeOperations extends Pick<Operations, keyof Operations> {}
 
 export abstract class Operations {
+  /** @internal The option `log`. */
+  protected hostLog: Log | undefined;
+
   /** @internal */
   protected abstract perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>>;
 
@@ -212,7 +216,7 @@ export abstract class Operations {
    * await chat.close();
    */
   streamResponse(pipeline: string, key: string, request: Request): Response {
-    return streamResponseOf(request, (after) => this.observe('stream', { pipeline, key, after }));
+    return streamResponseOf(request, (after) => this.observe('stream', { pipeline, key, after }), this.hostLog);
   }
 
   /**

@@ -7,7 +7,7 @@
 import type { Observable, Subscription } from 'rxjs';
 import type { StreamItem } from '../../../core/events/streams/stream-reader.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import { createLog } from '../../kit/logger.ts';
+import { createLog, type Log } from '../../kit/logger.ts';
 import { isShuttingDown } from '../define-app/sigterm.ts';
 
 const BUFFER_BYTES = 256 << 10;
@@ -24,20 +24,21 @@ const HEADERS = {
 type Follow = (after: string | null) => Observable<StreamItem>;
 
 /** @throws what `follow` throws */
-export function streamResponseOf(request: Request, follow: Follow): Response {
+export function streamResponseOf(request: Request, follow: Follow, log: Log = createLog('runtime')): Response {
   if (typeof request?.headers?.get !== 'function')
     throw new TypeError('streamResponse needs a web Request: with node:http, pass new Request(url, { headers })');
   if (request.method === 'HEAD') return new Response(null, { headers: HEADERS });
   const strategy = new ByteLengthQueuingStrategy({ highWaterMark: BUFFER_BYTES });
   // A browser would come back on the same connection, and the server could never close.
   const headers = isShuttingDown() ? { ...HEADERS, connection: 'close' } : HEADERS;
-  return new Response(new ReadableStream(new EventWriter(request, follow), strategy), { headers });
+  return new Response(new ReadableStream(new EventWriter(request, follow, log), strategy), { headers });
 }
 
 class EventWriter {
   /** Its signal stops following the server's once nothing refers to the request. */
   readonly #request: Request;
   readonly #follow: Follow;
+  readonly #log: Log;
   readonly #encoder = new TextEncoder();
   #after: string | null;
   /** Null before the start and after the end. */
@@ -45,7 +46,8 @@ class EventWriter {
   #subscription: Subscription | null = null;
   #heartbeat: NodeJS.Timeout | undefined;
 
-  constructor(request: Request, follow: Follow) {
+  constructor(request: Request, follow: Follow, log: Log) {
+    this.#log = log;
     this.#request = request;
     this.#follow = follow;
     this.#after = request.headers.get('last-event-id') || new URL(request.url).searchParams.get('after') || null;
@@ -94,7 +96,7 @@ class EventWriter {
 
   /** The status is sent already, and a body that fails ends some servers. The cause is not for the browser. */
   #fail(error: unknown): void {
-    createLog('runtime')('warn', `streamResponse cannot read its stream: ${messageOf(error)}`);
+    this.#log('warn', `streamResponse cannot read its stream: ${messageOf(error)}`);
     this.#send(
       `event: error\ndata: ${JSON.stringify({ error: "the stream cannot be read: see the server's log" })}\n\n`,
     );

@@ -107,6 +107,7 @@ export class RemoteRuntime extends Operations {
     super();
     this.#link = link;
     this.#publisher = new RemotePublisher(link);
+    this.hostLog = log;
     this.#warn = (text) => log('warn', text);
     this.#warnOfJson = jsonWarnings(log, () => true);
   }
