@@ -1,0 +1,80 @@
+/** The browser code of docs/streams.md, as it is printed, on a run with several steps and behind a proxy that fails. */
+
+import { EventEmitter, once } from 'node:events';
+import { createServer } from 'node:http';
+import { pipeline } from 'node:stream/promises';
+import { defineWorkflow } from '../../plugins/workflow/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { readPage } from '../support/page-files.ts';
+import { assert } from '../support/suite.ts';
+import { browserSuite, servePage } from './browser.ts';
+import { Looking } from './looking.ts';
+
+const t = browserSuite('page/the browser code of the manual');
+const CODE = readPage('docs/streams.md')
+  .text.split(/^```\w*$/m)
+  .find((block) => block.includes('new EventSource('));
+
+const model = new EventEmitter();
+const chat = defineWorkflow({
+  name: 'chat',
+  version: 1,
+  retry: { delayMs: 1 },
+  async run(_, { step }) {
+    await step('greet', ({ write }) => write('Hello. '));
+    await step('answer', async ({ write, attempt }) => {
+      write(attempt === 1 ? 'Coffee' : 'Tea');
+      await once(model, 'next');
+      if (attempt === 1) throw new Error('the model hung up');
+      write(' is ready.');
+    });
+    await step('save', () => {});
+    await step('sign', ({ write }) => write(' Ada'));
+    await step('bill', () => {});
+  },
+});
+
+t('the answer survives a retry, later steps, and a proxy that responds with 502', async () => {
+  const { runtime } = await servePage({
+    propagator: 'log',
+    pipelines: [{ name: 'chat', topic: 'chat', handler: chat }],
+  });
+  const proxy = { isUp: true, refused: 0 };
+  const server = createServer(({ url = '', headers }, response) => {
+    if (!url.startsWith('/answers'))
+      return void response.setHeader('content-type', 'text/html').end(`<p id="answer"></p><script>${CODE}</script>`);
+    if (!proxy.isUp) return void response.writeHead(502).end(String(++proxy.refused));
+    const request = new Request(`http://127.0.0.1${url}`, {
+      headers: { 'last-event-id': String(headers['last-event-id'] ?? '') },
+    });
+    const sent = runtime.streamResponse('chat', 'ada', request);
+    pipeline(sent.body ?? [], response.writeHead(sent.status, Object.fromEntries(sent.headers))).catch(() => {});
+  });
+  const [port] = await findFreePorts(1);
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  const looking = await Looking.begin();
+  try {
+    const page = await looking.at('about:blank');
+    await Promise.all([page.waitForResponse(/answers/), page.goto(`http://127.0.0.1:${port}/`)]);
+    const shows = (text: string) => page.getByText(text, { exact: true }).waitFor();
+    const ended = runtime.request('chat', { type: 'start', partitionkey: 'ada' }, { timeoutMs: 120_000 });
+    await shows('Hello. Coffee');
+    model.emit('next');
+    await shows('Hello. Tea');
+    proxy.isUp = false;
+    server.closeAllConnections();
+    await eventually(() => proxy.refused >= 2);
+    model.emit('next');
+    await ended;
+    proxy.isUp = true;
+    await shows('Hello. Tea is ready. Ada');
+    assert.is(await page.locator('#answer').textContent(), 'Hello. Tea is ready. Ada');
+  } finally {
+    await looking.end();
+    server.close();
+    await runtime.close();
+  }
+});
+
+t.run();
