@@ -92,6 +92,14 @@ groups:
           summary: The pipeline {{ $labels.pipeline }} is not moving
           description: See the cause with `npx threadkeeper status`.
 
+      - alert: ThreadkeeperHeldRuns
+        expr: threadkeeper_pipeline_held_keys > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Runs of {{ $labels.pipeline }} wait for a retry or a cancel
+          description: See the causes with `npx threadkeeper events runs list {{ $labels.pipeline }} --status held --stack`.
+
       - alert: ThreadkeeperDeadLetters
         expr: increase(threadkeeper_pipeline_dead_letters[15m]) > 0
         labels:

@@ -79,6 +79,8 @@ export interface PartitionCounts {
   failed?: number;
   /** Keys with the label `delayed`. */
   delayedKeys?: number;
+  /** Runs whose label `status` is `held`. */
+  held?: number;
   tasks?: TaskCounts;
   /** Waiting events with a rank. */
   backlog?: { events: number; bytes: number };
@@ -393,6 +395,7 @@ export class KeyStore {
     if (labels[PROBLEM_LABEL] !== undefined) counts.problems = (counts.problems ?? 0) + sign;
     // The store of an earlier release has not counted its keys.
     if (labels[DELAYED_LABEL] !== undefined) counts.delayedKeys = Math.max(0, (counts.delayedKeys ?? 0) + sign);
+    if (labels.status === 'held' && 'workflow' in labels) counts.held = (counts.held ?? 0) + sign;
     if (labels.status === 'failed') counts.failed = (counts.failed ?? 0) + sign;
   }
 

@@ -5,6 +5,7 @@ import { partText } from '../../../core/events/disk/disk-text.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
+import { describeHeld } from '../processes/combined-flows.ts';
 import type { RuntimeStatus } from '../runtime.ts';
 import type { FlowSeries } from './flow-history.ts';
 
@@ -119,10 +120,15 @@ function stalls({ stall }: PipelineFacts): readonly Finding[] {
   return [{ level, label: 'Stalled', detail: `${detail} (${cause})`, advice: ADVICE[cause], ...TABS[cause] }];
 }
 
-function ofKeys({ problemKeys: keys = 0 }: PipelineFacts): readonly Finding[] {
-  if (keys === 0) return [];
-  const detail = `${count(keys, 'key')} ${keys === 1 ? 'needs' : 'need'} attention`;
-  return [{ ...warn('Keys with problems', detail), tab: 'problems' }];
+function ofKeys({ problemKeys = 0, heldKeys = 0, heldCause }: PipelineFacts): readonly Finding[] {
+  const keys = problemKeys - heldKeys;
+  const advice = 'Fix the cause and retry them under Runs, or cancel them.';
+  return [
+    ...(heldKeys > 0 ? [warn('Held runs', describeHeld(heldKeys, heldCause), advice)] : []),
+    ...(keys > 0
+      ? [warn('Keys with problems', `${count(keys, 'key')} ${keys === 1 ? 'needs' : 'need'} attention`)]
+      : []),
+  ].map((finding) => ({ ...finding, tab: 'problems' }));
 }
 
 function ofTopic({ topic }: PipelineFacts, { damaged = [], pipelines }: TopicFacts): readonly Finding[] {

@@ -79,6 +79,8 @@ export function stallLines(
     generatorProblem,
     problemKeys = 0,
     failedKeys = 0,
+    heldKeys = 0,
+    heldCause,
     tenants = [],
     readAheadProblem,
     memoryProblem,
@@ -102,12 +104,24 @@ export function stallLines(
   for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
   if (failedKeys > 0)
     lines.push(`${name}${where}: ${failedKeys === 1 ? '1 key has' : `${failedKeys} keys have`} the status failed`);
-  if (problemKeys > 0)
+  if (heldKeys > 0)
+    lines.push(
+      `${name}${where}: ${describeHeld(heldKeys, heldCause)}. See: threadkeeper events runs list ${name} --status held --stack`,
+    );
+  if (problemKeys > heldKeys)
     lines.push(
       `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,
     );
   if (!stall || (generatorProblem !== null && stall.detail.endsWith(generatorProblem))) return lines;
   return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`, ...lines];
+}
+
+export function describeHeld(count: number, cause: string | undefined): string {
+  const runs = count === 1 ? '1 run is held' : `${count} runs are held`;
+  // An error may quote an event's data, which must not control a terminal.
+  return cause === undefined
+    ? runs
+    : `${runs} (${count === 1 ? '' : 'for example, '}${cause.replace(/\p{Cc}/gu, ' ')})`;
 }
 
 /** A line such as `clicks: its operators discarded 7 events: 6 lines, 1 too-early`; none if they discarded nothing. */

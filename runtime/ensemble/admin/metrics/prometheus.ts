@@ -254,6 +254,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
     ({ tasks }) => (tasks?.callsMs ?? 0) / MS_PER_SECOND,
   ],
   ['gauge', 'pipeline_problem_keys', 'Keys that have the label problem', ({ problemKeys = 0 }) => problemKeys],
+  ['gauge', 'pipeline_held_keys', 'Runs that wait for a retry or a cancel', ({ heldKeys = 0 }) => heldKeys],
   ['gauge', 'pipeline_failed_keys', 'Keys whose label status is failed', ({ failedKeys = 0 }) => failedKeys],
   ['gauge', 'pipeline_store_bytes', 'Memory of state, timers and stored events', ({ storeBytes }) => storeBytes],
   [

@@ -53,6 +53,7 @@ export interface RuntimeReport {
     readonly work: Readonly<Record<'waiting' | 'delayed' | 'running' | 'failed', number>> & {
       readonly oldestWaitingMs: number | null;
     };
+    readonly heldKeys?: number;
     readonly storeBytes: number;
     readonly oldestMs: number | null;
     readonly calls: number;

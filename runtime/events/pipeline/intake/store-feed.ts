@@ -12,6 +12,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { oldEntriesIn, startsGeneration } from '../../../../core/events/entries/stored-entries.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
+import { PROBLEM_LABEL } from '../../../../core/events/labels/labels.ts';
 import { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import { PendingEvent, StatusCounts } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
@@ -34,6 +35,7 @@ import {
   storedEventOf,
   type WaitingEntry,
 } from '../../../../core/events/state/record-format.ts';
+import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { batchesExpiringWith } from '../../../../core/events/streams/stream-notes.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { instantOf, type Seams } from '../../shared/seams.ts';
@@ -108,7 +110,7 @@ export class StoreFeed {
   }
 
   /** The sums over this process's partitions. `delayed` counts only what the scheduler does not have. */
-  get counts(): Required<Omit<PartitionCounts, 'tasks' | 'backlog'>> {
+  get counts(): Required<Omit<PartitionCounts, 'held' | 'tasks' | 'backlog'>> {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;
     const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0, failed: 0, delayedKeys: 0 };
@@ -136,6 +138,19 @@ export class StoreFeed {
       if (later === TAKE_MAX) return delayed;
     }
     return Math.min(delayed, later);
+  }
+
+  /** The count of held keys in this process's partitions, and why one is held. */
+  get held(): { readonly heldKeys?: number; readonly heldCause?: string } {
+    const { isShared, mirror } = this.#options.store;
+    const { partitions } = mirror.counts;
+    const own = isShared ? [...this.#homes()].map((home) => partitions[home]) : Object.values(partitions);
+    const heldKeys = own.reduce((sum, counts) => sum + (counts?.held ?? 0), 0);
+    if (heldKeys <= 0) return {};
+    const causeIn = ({ labels }: KeyStore) =>
+      labels.labelOf(labels.candidates({ status: 'held' }, pageRange({ limit: 1 }))[0] ?? '', PROBLEM_LABEL);
+    const heldCause = mirror.attempt(() => this.#read(causeIn));
+    return heldCause ? { heldKeys, heldCause } : { heldKeys };
   }
 
   /** Whether delayed events are due, and about to be taken. New deliveries would overtake them. */

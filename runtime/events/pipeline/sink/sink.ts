@@ -331,6 +331,7 @@ export class Sink implements IntakeReader {
       ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
       ...(problems > 0 ? { problemKeys: problems } : {}),
       ...(failed > 0 ? { failedKeys: failed } : {}),
+      ...feed.held,
       ...taskStatusOf(taskCountsOf(this.intake), this.tasks, {
         isPaused: this.isPaused,
         requestProblem: this.requests?.problem ?? null,

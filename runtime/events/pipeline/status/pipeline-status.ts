@@ -80,6 +80,10 @@ export interface SinkStatus {
   readonly problemKeys?: number;
   /** Keys whose label `status` is `failed`, such as the failed runs of a workflow. Absent instead of 0. */
   readonly failedKeys?: number;
+  /** Those of `problemKeys` whose label `status` is `held`: runs that wait for a retry or a cancel. Absent if there are none. */
+  readonly heldKeys?: number;
+  /** The `problem` of one of them. */
+  readonly heldCause?: string;
   /** Timers that are more than a second late, and why. Null if all are on time. */
   readonly lateTimers: LateTimers | null;
   /** The estimated memory used by waiting events, and by state and timers unless they are on disk. `stateMiB` limits it. */
