@@ -1,7 +1,7 @@
 /** A workflow whose runs end, wait or fail as their events say, for the tests and the picture of the list of runs. */
 
 import { NonRetryableError } from '../../core/hooks/index.ts';
-import { defineWorkflow } from '../../plugins/workflow/index.ts';
+import { defineWorkflow, type WorkflowRun } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
@@ -53,4 +53,39 @@ export async function placeOrders(
     );
     return settled.filter(({ key }) => key in orders).length === events.length;
   });
+}
+
+/** Trips with a `version`. Each calls a payment, and is then held until `airline.isUp`. */
+export function tripRuns() {
+  const airline = { isUp: false, refunded: [] as string[] };
+  const payment = defineWorkflow({
+    name: 'payment',
+    version: 1,
+    run: (_, { step }) => step('charge', () => ({ receipt: 'r-17' })),
+  });
+  const trip = defineWorkflow({
+    name: 'trip',
+    version: 2,
+    retry: { attempts: 2, delayMs: 1 },
+    async run(_, { key, step, call }) {
+      await step('hotel', () => ({ room: 204 }), { undo: () => void airline.refunded.push(key) });
+      await call('pay', 'payments', { type: 'start', partitionkey: `pay-${key}` });
+      await step('flight', function bookFlight() {
+        if (!airline.isUp) throw new Error('the airline responded with 503');
+      });
+    },
+  });
+  const pipelines = [trip, payment].map((handler) => ({
+    name: `${handler.name}s`,
+    topic: `${handler.name}s`,
+    handler,
+  }));
+  /** One after the other, so that their starts have an order. */
+  const hold = async (runtime: Runtime, keys: readonly string[]): Promise<void> => {
+    for (const partitionkey of keys) {
+      await runtime.publish('trips', { type: 'start', partitionkey, data: { to: 'Lisbon' } });
+      await eventually(async () => (await runtime.stateOf<WorkflowRun>('trips', partitionkey))?.status === 'held');
+    }
+  };
+  return { airline, pipelines, hold };
 }

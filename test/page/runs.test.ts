@@ -13,12 +13,12 @@ let served: Served;
 t.before(async () => {
   served = await servePage({ propagator: 'log', timeline: { keepMs: 86_400_000 }, pipelines: [pipeline] });
   const done = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`us/${10 + at}`, 'done'] as const));
+  await placeOrders(served.runtime, done);
   await placeOrders(served.runtime, {
     'eu/1': 'approval',
     'eu/2': 'carrier',
     'uk/1': 'carrier',
     'uk/2': 'refused',
-    ...done,
   });
   looking = await Looking.begin();
 });
@@ -39,7 +39,8 @@ t('runs are counted, paged and filtered, and you can retry one', async () => {
     await assertAccessible(page);
   }
   await page.getByRole('button', { name: 'Next' }).click();
-  await link('us/59').waitFor();
+  await link('uk/2').waitFor({ state: 'detached' });
+  assert.is(await page.getByRole('row', { name: 'us/' }).count(), 4);
   await link('Failed 3').click();
   await link('uk/1').waitFor();
   await page.getByLabel('Key starts with').fill('eu/');
@@ -61,6 +62,7 @@ t("the page's health leads to a failed run, whose timeline has its steps", async
   const changes = page.getByRole('region', { name: 'Timeline' }).locator('.changes li');
   for (const hasText of [/^invoiceDone/, /^shipFailed.*502/, /^reserveUndone/, /Workflow failed/])
     await changes.filter({ hasText }).first().waitFor();
+  assert.is(await page.locator('.entry:has(.changes .problem) .dot.good').count(), 0);
   const steps = await page.getByRole('list', { name: 'Steps' }).textContent();
   assert.match(steps ?? '', /502 \(code 14\)Caused by: its gateway hung up \(code ECONNRESET\)/);
   await page.getByText('Labels, state and entries').click();

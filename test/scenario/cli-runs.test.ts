@@ -2,7 +2,7 @@
 
 import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import { orderRuns, placeOrders } from '../page/order-runs.ts';
+import { orderRuns, placeOrders, tripRuns } from '../page/order-runs.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import customer from '../support/plugins/customer-handler.ts';
@@ -12,6 +12,7 @@ import { typeCommand } from '../support/typed-commands.ts';
 
 const t = suite('scenario/cli runs', { timeoutMs: 120_000 });
 const { carrier, pipeline } = orderRuns();
+const trips = tripRuns();
 let [clientPort, metricsPort] = [0, 0];
 let app: Runtime;
 
@@ -28,7 +29,7 @@ const json = async (line: string) => JSON.parse(await output(`${line} --json`));
 t.before(async () => {
   [clientPort = 0, metricsPort = 0] = await findFreePorts(2);
   const ensemble = { clientPort, metricsPort, replicas: 1, inMemory: true };
-  const pipelines = [pipeline, { name: 'carts', topic: 'items', handler: customer }];
+  const pipelines = [pipeline, ...trips.pipelines, { name: 'carts', topic: 'items', handler: customer }];
   app = await start({ config: { ensemble, propagator: 'log', timeline: { keepMs: 3_600_000 }, pipelines }, log() {} });
   const many = Object.fromEntries(Array.from({ length: 101 }, (_, at) => [`us/${at}`, 'carrier'] as const));
   await placeOrders(app, { 'eu/1': 'approval', 'eu/2': 'carrier', 'eu/3': 'carrier', 'eu/4': 'refused', ...many });
@@ -146,6 +147,26 @@ t('a retry succeeds during a redrive, although it cannot discard its dead letter
   assert.match(await retry.finally(() => ending.abort()), 'retried 1 run');
   assert.is((await app.deadLetters('orders')).length, 2);
   await slow;
+});
+
+t('held runs show with their cause and stack, and you can cancel or retry them', async () => {
+  await trips.hold(app, ['a/1', 'a/2', 'b/1', 'c/1']);
+  assert.match(await output('runs list trips --status held --stack'), /a\/1 +held .*503[\s\S]*at .*bookFlight/);
+  assert.match((await typeCommand(['status', '--client-port', `${clientPort}`])).stdout, /trips: 4 runs are held.*503/);
+  const metrics = async () => await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
+  await eventually(async () => /pipeline_held_keys\{.*trips.*\} 4/.test(await metrics()));
+  assert.is((await type('runs cancel trips --yes')).exitCode, 2);
+  assert.is((await json('runs cancel trips --key b/1')).cancelled, 1);
+  assert.is((await json('runs cancel trips --prefix a/ --status held --yes')).cancelled, 2);
+  await eventually(async () => (await json('runs count trips')).cancelled === 3);
+  trips.airline.isUp = true;
+  assert.is((await json('runs retry trips --all')).retried, 1);
+  await eventually(async () => (await json('runs count trips')).done === 1);
+  assert.match((await type('runs cancel trips --key c/1')).stderr, 'no run to cancel');
+  assert.equal(
+    [trips.airline.refunded.sort(), (await app.statusOf('trips')).heldKeys],
+    [['a/1', 'a/2', 'b/1'], undefined],
+  );
 });
 
 t.run();

@@ -15,6 +15,15 @@ import type { LabelFilter, Labels } from './labels.ts';
 const { stringify: json } = JSON;
 const CHANGED_MAX = 1024;
 
+/** Where a key is in the order of a label's values. */
+export function positionOf(value: string, key = ''): string {
+  return json(value) + key;
+}
+
+export function keyAt(position: string): string {
+  return position.replace(/^"(?:[^"\\]|\\.)*"/, '');
+}
+
 export class LabelIndex {
   readonly #store: OrderedStore;
   readonly #counts: StoredCounts;
@@ -52,6 +61,12 @@ export class LabelIndex {
       )
       .sort((a, b) => a.count - b.count);
     return rarest === undefined ? [] : namesIn(this.#store, rarest.prefix, range);
+  }
+
+  /** The positions in a range of all keys with a label, in the order of its values. */
+  positions(name: string, range: KeyRange): string[] {
+    this.flush();
+    return namesIn(this.#store, `L${json(name)}`, range);
   }
 
   matches(key: string, where: LabelFilter): boolean {

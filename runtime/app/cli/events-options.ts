@@ -272,22 +272,23 @@ function declareState(events: Command, run: RunCommand): void {
 }
 
 function declareRuns(events: Command, run: RunCommand): void {
-  const runs = events.command('runs').description('list, count and retry the runs of a workflow');
+  const runs = events.command('runs').description('list, count, retry and cancel the runs of a workflow or job');
   const ofRuns = (name: string, description: string): Command =>
     askingCommand(runs, name, description)
       .argument('<PIPELINE>', 'name of a pipeline whose handler is a workflow')
       .option('--prefix <P>', 'only runs whose key starts with P');
-  const statuses = ['running', 'failed', 'done', 'cancelled', 'not-started'];
+  const statuses = ['running', 'held', 'failed', 'done', 'cancelled', 'not-started'];
   const problems = 'only runs that need attention: not those in which run itself threw a NonRetryableError';
-  ofRuns('list', 'list runs in key order, with what each waits for or why it has failed')
+  ofRuns('list', 'list runs in key order, with what each waits for or why it is held or has failed')
     .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(statuses))
     .option('--problems', problems)
+    .option('--stack', 'also print the stacks of their errors')
     .option('--after <K>', 'only keys after K, for the next page')
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
     .addHelpText('after', examples('threadkeeper events runs list orders --status failed'))
     .action(run(async () => (await import('./events/runs.ts')).printRuns));
   ofRuns('count', 'count runs by status').action(run(async () => (await import('./events/runs.ts')).countRuns));
-  ofRuns('retry', 'continue failed runs: their failed and undone steps run again')
+  ofRuns('retry', 'continue held runs, failed jobs, and failed runs without a version')
     .addOption(
       new Option('--key <K>', 'only this run; it may also be one that waits for a redrive').conflicts([
         'prefix',
@@ -296,9 +297,16 @@ function declareRuns(events: Command, run: RunCommand): void {
       ]),
     )
     .option('--problems', problems)
-    .option('--all', 'all failed runs')
+    .option('--all', 'all of those')
     .addHelpText('after', examples('threadkeeper events runs retry orders --prefix acme/'))
     .action(run(async () => (await import('./events/runs.ts')).retryRuns));
+  ofRuns('cancel', 'stop runs and undo their steps; without --key, it shows their count and asks first')
+    .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'all']))
+    .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(['running', 'held']))
+    .option('--all', 'all runs that have not ended')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .addHelpText('after', examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
+    .action(run(async () => (await import('./events/runs.ts')).cancelRuns));
   ofRuns('upgrade', 'label the runs of data format 6, so that status, the metrics and the web page count them').action(
     run(async () => (await import('./events/runs.ts')).upgradeRuns),
   );

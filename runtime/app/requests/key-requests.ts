@@ -13,6 +13,7 @@ import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/keys/timelines.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { plain } from './operation-requests.ts';
+import { type RunRow, rowOf } from './run-row.ts';
 
 const TIMERS_MAX = 100;
 const LETTERS_MAX = 20;
@@ -27,6 +28,8 @@ export interface KeyPart {
   readonly hasEntries: boolean;
   readonly hasTasks: boolean;
   readonly state?: unknown;
+  /** Null unless the state is a workflow's run. */
+  readonly run: RunRow | null;
   readonly labels?: Labels | undefined;
   readonly timers: readonly KeyTimer[];
   /** Its newest dead letters that were neither redriven nor discarded. */
@@ -122,6 +125,7 @@ async function partOf(host: Runtime, pipeline: string, key: string): Promise<Key
     hasEntries: stored?.hasEntries === true,
     hasTasks: stored?.hasTasks === true,
     state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
+    run: stored === undefined ? null : rowOf(stored),
     labels: stored?.labels,
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
     letters,

@@ -1,33 +1,20 @@
 /**
- * Lists, counts and retries the runs of workflows, for the page and `threadkeeper events runs`.
- * A workflow is a plugin, so these requests know only what it stores: a run's labels, the head of its state, and the timer `retry`.
+ * Lists, counts, retries and cancels the runs of workflows, for the page and `threadkeeper events runs`.
+ * A workflow is a plugin, so these requests know only what it stores: a run's labels, the head of its state, and the timers `retry` and `cancel`.
  */
 
-import type { Labels } from '../../../core/events/labels/labels.ts';
-import { TIMER_EVENT } from '../../../core/events/state/key-record.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { NewestKeys } from '../../../core/events/labels/newest-keys.ts';
+import { type KeyChange, TIMER_EVENT } from '../../../core/events/state/key-record.ts';
 import { type KeyEntry, PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
-import { flag, list, optional, text } from '../../../core/kit/fields.ts';
+import { flag, list, number, oneOf, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
+import { wallMs } from '../../kit/clock.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { storedKeyOf } from './key-requests.ts';
-
-const ERROR_CHARS_MAX = 300;
-
-export interface RunRow {
-  readonly key: string;
-  readonly workflow: string;
-  readonly status: string;
-  readonly startedAtMs: number | null;
-  readonly endedAtMs: number | null;
-  readonly waitsFor: string | null;
-  readonly error: string | null;
-  /** It has failed, or waits for a redrive. */
-  readonly canRetry: boolean;
-  /** The same, unless `run` itself has thrown a NonRetryableError. */
-  readonly hasProblem: boolean;
-}
+import { type RunRow, rowOf } from './run-row.ts';
 
 export interface RunCounts {
   readonly byStatus: Readonly<Record<string, number>>;
@@ -36,6 +23,12 @@ export interface RunCounts {
 }
 
 const pipeline = text();
+const time = optional(number({ min: 0, max: Date.UTC(9999, 0) }));
+/** The times are those of a run's start. A run without the label `started` counts as older than all others. */
+const FILTER = { status: optional(text()), sinceMs: time, untilMs: time };
+type Filter = ValuesOf<typeof FILTER>;
+/** With the filter that has found the keys, a change spares the runs that have left it since. */
+const CHANGE = { pipeline, keys: list(text()), ...FILTER };
 
 export const RUN_REQUESTS = {
   'runs.pipelines': answered('read', {}, async (_, { host }) => {
@@ -69,12 +62,46 @@ export const RUN_REQUESTS = {
       return { entries: entries.flatMap((one) => rowOf(one) ?? []), next };
     },
   ),
+  'runs.newest': answered('read', { pipeline, ...FILTER, ...page }, async (params, { host, signal }) => {
+    const { pipeline, status, sinceMs, untilMs, ...range } = params;
+    const times = { by: 'started', since: labelOf(sinceMs), until: labelOf(untilMs) };
+    const search = new NewestKeys({ ...range, ...times, where: { status: status ?? true } });
+    for (; ; await nextTurn(undefined, { signal })) {
+      const found = await host.pipelines.keysOf(pipeline).query(({ labels }) => search.step(labels));
+      if (found === null) continue;
+      const stored = await Promise.all(found.keys.map((key) => storedKeyOf(host, pipeline, key)));
+      return { entries: stored.flatMap((one) => (one && rowOf(one)) ?? []), next: found.next };
+    }
+  }),
+  /** The keys that a change of all matching runs would cover. A retry of all spares the runs that have refused their work. */
+  'runs.select': answered(
+    'read',
+    { pipeline, to: oneOf(['retry', 'cancel']), ...FILTER, ...page },
+    async ({ pipeline, to, prefix, after, limit, ...given }, { host }) => {
+      const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs() + 1) };
+      const where = {
+        ...(filter.status !== null && { status: filter.status }),
+        ...(to === 'retry' && { problem: true as const }),
+      };
+      const { entries, next } = await host.pipelines
+        .keysOf(pipeline)
+        .entries({ prefix, after, limit, where, raw: true });
+      const chosen = entries.filter((one) => matching(one, filter)?.[to === 'retry' ? 'canRetry' : 'canCancel']);
+      return { entries: chosen.map(({ key }) => key), next, untilMs: filter.untilMs };
+    },
+  ),
+  /** Leaves out the keys that have no run to cancel. */
+  'runs.cancel': answered('change', CHANGE, async (params, { host }) => {
+    // The run checks the status again in its turn.
+    const cancel = { afterMs: 0, data: params.status === null ? {} : { status: params.status } };
+    const cancelled = await change(host, params, ({ canCancel }) => canCancel && { timers: { cancel } });
+    return { cancelled: cancelled.size };
+  }),
   /** Leaves out the keys that have no run to retry. */
-  'runs.retry': answered('change', { pipeline, keys: list(text()) }, async ({ pipeline, keys }, { host }) => {
-    if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
-    const events = (await host.deadLetters(pipeline)).map(({ event }) => propertiesOf(event));
-    const retried = new Set<unknown>();
-    await Promise.all([...new Set(keys)].map(async (key) => (await retry(host, pipeline, key)) && retried.add(key)));
+  'runs.retry': answered('change', CHANGE, async (params, { host }) => {
+    const { pipeline } = params;
+    const events = host.pipelines.deadLetters(pipeline).map(({ event }) => propertiesOf(event));
+    const retried = await change(host, params, retryOf);
     // A retry voids a stopped run's dead letter, which must not keep asking for a redrive.
     const voided = events.filter(({ type, partitionkey }) => type === TIMER_EVENT && retried.has(partitionkey));
     if (voided.length > 0) await host.pipelines.discardVoidTimers(pipeline, new Set(voided.map(({ id }) => id)));
@@ -109,47 +136,38 @@ async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEnt
   }
 }
 
+/** @returns the keys that it has changed */
+async function change(
+  host: Runtime,
+  { pipeline, keys, ...filter }: ValuesOf<typeof CHANGE>,
+  changeOf: (run: RunRow, stored: KeyEntry) => KeyChange | false,
+): Promise<ReadonlySet<unknown>> {
+  if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
+  const changed = [...new Set(keys)].map(async (key) => {
+    const stored = await storedKeyOf(host, pipeline, key);
+    const run = stored && matching(stored, filter);
+    const wanted = run && changeOf(run, stored);
+    if (wanted) await host.setState(pipeline, key, wanted);
+    return wanted ? [key] : [];
+  });
+  return new Set((await Promise.all(changed)).flat());
+}
+
 /** The same change as `retryRun` makes. */
-async function retry(host: Runtime, pipeline: string, key: string): Promise<boolean> {
-  const stored = await storedKeyOf(host, pipeline, key);
-  const run = stored && rowOf(stored);
-  if (!run?.canRetry) return false;
-  const labels = run.status === 'failed' && { labels: { workflow: run.workflow, status: 'running' } };
-  await host.setState(pipeline, key, { timers: { retry: { afterMs: 0 } }, ...labels });
-  return true;
+function retryOf({ canRetry, status, workflow }: RunRow, { labels }: KeyEntry): KeyChange | false {
+  const running = status !== 'running' && { labels: { workflow, status: 'running', started: labels?.started } };
+  return canRetry && { timers: { retry: { afterMs: 0 } }, ...running };
 }
 
-function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
-  const head = propertiesOf(state);
-  if (typeof head.workflow !== 'string' || typeof head.status !== 'string' || !Array.isArray(head.callers)) return null;
-  const { status = head.status, waitsFor = null, problem } = labels ?? labelsOfOld(head);
-  // A retry changes the label before the state.
-  const { endedAtMs, error } = status === head.status ? head : propertiesOf(null);
-  const message = status === 'running' ? (problem ?? error) : error;
-  return {
-    key,
-    workflow: head.workflow,
-    status,
-    startedAtMs: typeof head.startedAtMs === 'number' ? head.startedAtMs : null,
-    endedAtMs: typeof endedAtMs === 'number' ? endedAtMs : null,
-    waitsFor,
-    error: typeof message === 'string' ? message.slice(0, ERROR_CHARS_MAX) : null,
-    canRetry: status === 'failed' || problem !== undefined,
-    hasProblem: problem !== undefined,
-  };
+function matching(stored: KeyEntry, { status, sinceMs, untilMs }: Filter): RunRow | null {
+  const run = rowOf(stored);
+  const startedMs = Date.parse(stored.labels?.started ?? '') || -1;
+  const isInTime = startedMs >= (sinceMs ?? -1) && startedMs < (untilMs ?? Infinity);
+  return isInTime && (status === null || run?.status === status) ? run : null;
 }
 
-/** A run of data format 6 has no labels, but its state has its steps. */
-function labelsOfOld({ status, error, steps }: Readonly<Record<string, unknown>>): Labels {
-  if (status === 'failed') return { problem: String(error) };
-  const all = status === 'running' && Array.isArray(steps) ? steps.map(propertiesOf) : [];
-  const open = all.find((step) => ['pending', 'stuck'].includes(String(propertiesOf(step.undo ?? step).status)));
-  if (open === undefined) return {};
-  const waitsFor = `${open.undo ? 'the undo of ' : ''}${open.kind ?? 'step'} ${JSON.stringify(open.name)}`;
-  const undo = propertiesOf(open.undo);
-  return undo.status === 'stuck'
-    ? { waitsFor: 'a redrive', problem: `${waitsFor} failed: ${undo.error}` }
-    : { waitsFor };
+function labelOf(timeMs: number | null): string | null {
+  return timeMs === null ? null : new Date(timeMs).toISOString();
 }
 
 function sum(counts: readonly number[]): number {

@@ -1,9 +1,10 @@
-/** `threadkeeper events runs`: lists, counts, retries and upgrades the runs of a workflow. */
+/** `threadkeeper events runs`: lists, counts, retries, cancels and upgrades the runs of a workflow. */
 
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
-import type { RunRow } from '../../requests/run-requests.ts';
+import type { RunRow } from '../../requests/run-row.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
+import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';
 import { printRows } from './state.ts';
@@ -19,7 +20,7 @@ interface Selection {
 
 export async function printRuns(
   pipeline: string,
-  flags: AskFlags & Selection & { readonly limit: number },
+  flags: AskFlags & Selection & { readonly limit: number; readonly stack?: true },
 ): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
     const found: RunRow[] = [];
@@ -33,6 +34,8 @@ export async function printRuns(
     ];
     const advice = `continue with --after ${JSON.stringify(found[flags.limit - 1]?.key)}`;
     printRows(found, flags, { heads: ['key', 'status', 'started', 'waits for', 'error'], cells }, advice);
+    for (const { key, stack } of flags.stack && !flags.json ? found.slice(0, flags.limit) : [])
+      if (stack !== null) console.log(['', `${key}:`, ...stack.split('\n')].map(printable).join('\n'));
     return ExitCode.ok;
   });
 }
@@ -64,18 +67,49 @@ export async function retryRuns(
     // An empty prefix is probably a script's unset variable.
     if (!key && !prefix && !all && !(problems && prefix === undefined))
       throw new UsageError('choose the runs with --problems, --key, --prefix or --all');
-    const selection = problems ? { prefix, problems } : { prefix, status: 'failed' };
+    // Failed runs go first, because a held run may fail after its retry.
+    const selections = problems ? [{ prefix, problems }] : ['failed', 'held'].map((status) => ({ prefix, status }));
     let retried = 0;
     try {
-      for await (const keys of key ? [[key]] : keysOf(client, pipeline, selection))
+      for await (const keys of key ? [[key]] : keysOf(client, pipeline, selections))
         retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
     } catch (error) {
       if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
       throw error;
     }
-    if (key && retried === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no failed run`);
+    if (key && retried === 0)
+      throw new Error(`key ${printable(key)} of ${pipeline} has no failed run that can be retried, and no held one`);
     const text = `retried ${retried} ${retried === 1 ? 'run' : 'runs'} of ${pipeline}`;
     console.log(json ? JSON.stringify({ pipeline, retried }) : text);
+    return ExitCode.ok;
+  });
+}
+
+export async function cancelRuns(
+  pipeline: string,
+  flags: AskFlags & Selection & { readonly key?: string; readonly all?: true; readonly yes?: true },
+): Promise<number> {
+  const { key, prefix, status, all, yes } = flags;
+  return await asking(flags.clientPort, async (client) => {
+    if (!key && !prefix && !all && !(status && prefix === undefined))
+      throw new UsageError('choose the runs with --key, --prefix, --status or --all');
+    // A key may get another run while you read the question.
+    const filter = { pipeline, status, untilMs: Date.now() + 1 };
+    const keys = key ? [key] : [];
+    for await (const run of key ? [] : runsOf(client, pipeline, flags)) if (run.canCancel) keys.push(run.key);
+    const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'} of ${pipeline}`;
+    if (!key && !yes && keys.length > 0 && !(await confirm(`Cancel and undo ${runs(keys.length)}?`)))
+      throw new Error('nothing was cancelled: answer yes, or add --yes');
+    let cancelled = 0;
+    try {
+      while (keys.length > 0)
+        cancelled += (await ask(client, 'runs.cancel', { ...filter, keys: keys.splice(0, CHANGES_AT_ONCE) })).cancelled;
+    } catch (error) {
+      if (cancelled > 0) console.error(`at least ${cancelled} runs were cancelled before this error`);
+      throw error;
+    }
+    if (key && cancelled === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no run to cancel`);
+    console.log(flags.json ? JSON.stringify({ pipeline, cancelled }) : `cancelled ${runs(cancelled)}`);
     return ExitCode.ok;
   });
 }
@@ -98,10 +132,15 @@ export async function upgradeRuns(
 }
 
 /** In key order, so a run that fails again is not listed twice. */
-async function* keysOf(client: AdminClient, pipeline: string, selection: Selection): AsyncGenerator<string[]> {
+async function* keysOf(
+  client: AdminClient,
+  pipeline: string,
+  selections: readonly Selection[],
+): AsyncGenerator<string[]> {
   const keys: string[] = [];
-  for await (const { key } of runsOf(client, pipeline, selection))
-    if (keys.push(key) === CHANGES_AT_ONCE) yield keys.splice(0);
+  for (const selection of selections)
+    for await (const { key } of runsOf(client, pipeline, selection))
+      if (keys.push(key) === CHANGES_AT_ONCE) yield keys.splice(0);
   if (keys.length > 0) yield keys;
 }
 

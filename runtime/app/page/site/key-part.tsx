@@ -10,7 +10,7 @@ import { isRun, Run } from './key-run.js';
 import { Stream } from './key-stream.js';
 import { Tasks } from './key-tasks.js';
 import { linkTo } from './route.js';
-import { RetryRun } from './runs.js';
+import { RunActions } from './run-actions.js';
 import { distanceText, Repair } from './widgets.js';
 
 interface PartProps {
@@ -41,7 +41,6 @@ export function Part({ name: key, part, hasStream }: PartProps & { readonly hasS
     </>
   );
   const entries = hasEntries && <Entries pipeline={pipeline} name={key} />;
-  const canRetry = run !== null && (run.status === 'failed' || labels?.problem !== undefined);
   return (
     <article class="card part" aria-label={pipeline}>
       <header>
@@ -49,7 +48,7 @@ export function Part({ name: key, part, hasStream }: PartProps & { readonly hasS
           <a href={run === null ? linkTo('pipelines', { name: pipeline }) : linkTo('runs', { pipeline })}>{pipeline}</a>
         </h3>
         <div class="actions">
-          {canRetry && <RetryRun pipeline={pipeline} name={key} />}
+          {part.run && <RunActions pipeline={pipeline} run={part.run} />}
           <EditState pipeline={pipeline} name={key} state={state} />
         </div>
       </header>

@@ -4,8 +4,9 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import { Icon, type IconName } from './icons.js';
+import { KeyLink } from './key-search.js';
 import { RunStatus } from './runs.js';
-import { Badge, countText, distanceText, durationText, type Tone, When } from './widgets.js';
+import { Badge, countText, distanceText, durationText, Excerpt, Text, type Tone, When } from './widgets.js';
 
 const STEPS_SHOWN = 100;
 const CHANGES_SHOWN = 8;
@@ -14,6 +15,7 @@ interface Progress {
   readonly status: string;
   readonly attempts?: number;
   readonly error?: unknown;
+  readonly stack?: string;
   readonly dueAtMs?: number;
   readonly endedAtMs?: number;
 }
@@ -28,6 +30,9 @@ interface Step extends Progress {
   readonly cause?: unknown;
   readonly undo?: Progress;
   readonly isReset?: true;
+  readonly isHeld?: true;
+  readonly hasLost?: true;
+  readonly child?: { readonly topic: string; readonly key?: string };
 }
 
 interface RunState extends Progress {
@@ -35,6 +40,19 @@ interface RunState extends Progress {
   readonly undoing?: string;
   readonly steps: readonly Step[];
   readonly stepsLeftOut?: number;
+  readonly version?: number;
+  readonly isJob?: true;
+  readonly startedAtMs?: number;
+  readonly event?: { readonly data?: unknown };
+  readonly parent?: { readonly pipeline: string; readonly key: string };
+  readonly shown?: unknown;
+  readonly result?: unknown;
+}
+
+/** The time that the bars of the steps share. */
+interface Span {
+  readonly fromMs: number;
+  readonly toMs: number;
 }
 
 const MARKS: Readonly<Record<string, readonly [Tone, IconName]>> = {
@@ -66,26 +84,51 @@ function isStep(step: unknown): step is Step {
 
 /** @param children  its labels, state and entries, which load when you open them */
 export function Run({ run, children }: { run: RunState; children: ComponentChildren }): JSX.Element {
-  const { workflow, status, undoing, steps, stepsLeftOut = 0, error } = run;
+  const { workflow, status, undoing, steps, stepsLeftOut = 0, error, version, isJob, parent } = run;
   const [isOpen, setOpen] = useState(false);
-  const shown = steps.slice(-STEPS_SHOWN);
+  const [count, setCount] = useState(STEPS_SHOWN);
+  const shown = steps.filter((step, at) => at >= steps.length - count || markOf(step)[0] === 'bad');
+  const span = spanOf(shown, run);
+  const isOfStep = shown.some(({ stack, undo }) => [stack, undo?.stack].some((one) => one && run.stack?.endsWith(one)));
   const total = steps.length + stepsLeftOut;
   const isUndoing = undoing !== undefined && status === 'running';
   return (
     <div class="run">
       <p class="what">
-        Workflow <b>{workflow}</b>
+        {isJob ? 'Job' : 'Workflow'} <b>{workflow}</b>
+        {version !== undefined && !isJob && <span class="quiet">version {version}</span>}
         {isUndoing ? <Badge tone="warn">Undoing</Badge> : <RunStatus status={status} />}
+        {run.startedAtMs !== undefined && (
+          <small class="source">
+            started <When ms={run.startedAtMs} />
+          </small>
+        )}
       </p>
-      <Cause error={error} />
+      {parent !== undefined && (
+        <p>
+          Called by <KeyLink name={parent.key} /> in {parent.pipeline}
+        </p>
+      )}
+      {run.dueAtMs !== undefined && <p>It begins {distanceText(run.dueAtMs)}.</p>}
+      <Cause error={error} stack={isOfStep ? undefined : run.stack} />
+      <Value label="Input" value={run.event?.data} />
+      <Value label="Shows" value={run.shown} />
+      <Value label="Result" value={run.result} />
       {total > shown.length && (
         <p class="quiet">
-          The last {shown.length} of {countText(total, 'step')}:
+          {shown.length} of {countText(total, 'step')}.{' '}
+          {shown.length < steps.length ? (
+            <button type="button" class="link" onClick={() => setCount(steps.length)}>
+              Show older steps
+            </button>
+          ) : (
+            'The others are in the entries below.'
+          )}
         </p>
       )}
       <ol class="timeline" aria-label="Steps">
         {shown.map((step) => (
-          <StepRow key={`${step.kind}/${step.name}/${step.nth}`} step={step} />
+          <StepRow key={`${step.kind}/${step.name}/${step.nth}`} step={step} span={span} endMs={endOf(step, run)} />
         ))}
       </ol>
       <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
@@ -146,6 +189,7 @@ function changeOf(step: Step): string {
   if (undo !== undefined) return [UNDOS[undo.status], messageOf(undo.error)].filter(Boolean).join(': ');
   if (status !== 'pending')
     return [progressOf(step), status === 'failed' && messageOf(error)].filter(Boolean).join(': ');
+  if (step.isHeld) return `Failed, and is held: ${messageOf(error)}`;
   if (error !== undefined) return `Failed, and will be retried: ${messageOf(error)}`;
   return kind === 'waitFor' ? 'Waiting for this event' : kind === 'sleep' ? 'Sleeping' : 'Scheduled';
 }
@@ -158,9 +202,53 @@ function messageOf(error: unknown): string {
   return String(fieldsOf(error).message ?? error ?? '');
 }
 
-function StepRow({ step }: { readonly step: Step }): JSX.Element {
-  const { name, nth, status, startedAtMs, attempts = 0, error, undo } = step;
-  const [tone, icon] = undo?.status === 'done' ? (['quiet', 'undo'] as const) : (MARKS[status] ?? ['quiet', 'cross']);
+/** Whether the entry records a failure of a step or of the run. The call that has recorded it was a success. */
+export function isRunFailure({ state, entries, labels }: TimelineEntry): boolean {
+  const hasFailed = ({ value, isCut }: { value: unknown; isCut?: boolean }) =>
+    isCut ? cutChangeOf(String(value), undefined)[0]?.[1] === 'Failed' : isStep(value) && markOf(value)[0] === 'bad';
+  return (
+    isStoredRun(state) &&
+    (fieldsOf(state).status === 'failed' || labels?.problem !== undefined || (entries ?? []).some(hasFailed))
+  );
+}
+
+function markOf({ kind, status, error, result, undo, isHeld }: Step): readonly [Tone, IconName] {
+  if (isHeld || undo?.status === 'failed' || undo?.status === 'stuck') return ['bad', 'cross'];
+  if (undo !== undefined && status !== 'failed') return [undo.status === 'done' ? 'quiet' : 'warn', 'undo'];
+  if (status === 'pending' && error !== undefined) return ['warn', 'dots'];
+  if (status === 'done' && kind === 'waitFor' && result === undefined) return ['warn', 'schedules'];
+  return MARKS[status] ?? ['quiet', 'cross'];
+}
+
+function endOf({ status, startedAtMs, endedAtMs }: Step, run: RunState): number {
+  return endedAtMs ?? (status === 'pending' ? (run.endedAtMs ?? Math.max(startedAtMs, Date.now())) : startedAtMs);
+}
+
+/** A hold can last for days, which would leave nothing of the other bars. So it gets a fifth of the width. */
+function spanOf(steps: readonly Step[], run: RunState): Span {
+  const fromMs = Math.min(...steps.map((step) => step.startedAtMs));
+  const toMs = Math.max(...steps.map((step) => (step.isHeld ? step.startedAtMs + 1 : endOf(step, run))));
+  return { fromMs, toMs: steps.some(({ isHeld }) => isHeld) ? toMs + (toMs - fromMs) / 4 : toMs };
+}
+
+/** Its beginning, and all of it once you open it. */
+function Value({ label, value }: { readonly label: string; readonly value: unknown }): JSX.Element | null {
+  const [isOpen, setOpen] = useState(false);
+  if (value === undefined) return null;
+  return (
+    <details class="value" onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
+      <summary>
+        {label} {!isOpen && <Excerpt value={value} />}
+      </summary>
+      {isOpen && <Text label={label} text={typeof value === 'string' ? value : JSON.stringify(value, null, 2)} />}
+    </details>
+  );
+}
+
+function StepRow({ step, span, endMs }: { step: Step; span: Span; endMs: number }): JSX.Element {
+  const { kind, name, nth, status, startedAtMs, attempts = 0, error, undo, child, result } = step;
+  const share = (ms: number): string => `${(100 * ms) / Math.max(1, span.toMs - span.fromMs)}%`;
+  const [tone, icon] = markOf(step);
   return (
     <li class="entry">
       <span class={`dot ${tone}`}>
@@ -168,49 +256,74 @@ function StepRow({ step }: { readonly step: Step }): JSX.Element {
       </span>
       <div>
         <p class="what">
-          <b>{nth === undefined ? name : `${name} (${nth})`}</b>
+          <b>{nth ? `${name} (${nth})` : name}</b>
           {undo !== undefined && <Badge tone={undo.status === 'done' ? 'quiet' : 'warn'}>{UNDOS[undo.status]}</Badge>}
-          <small class="source">
+          <span class={`span ${tone}`} title={durationText(endMs - startedAtMs)}>
+            <i
+              style={{ left: share(startedAtMs - span.fromMs), width: share(Math.min(endMs, span.toMs) - startedAtMs) }}
+            />
+          </span>
+          <small>
             <When ms={startedAtMs} />
           </small>
         </p>
         <small>
           {progressOf(step)}
-          {attempts > 1 && ` · ${countText(attempts, 'attempt')}`}
+          {attempts > (error === undefined ? 1 : 0) && ` · ${countText(attempts, 'attempt')}`}
         </small>
+        {child !== undefined && (
+          <p>
+            Calls <KeyLink name={child.key} />
+            {child.key !== undefined && ' in'} {child.topic}
+          </p>
+        )}
+        {kind === 'waitFor' ? (
+          <Value label="Data" value={fieldsOf(result).data} />
+        ) : (
+          <Value label="Result" value={result} />
+        )}
         {status === 'done' && error !== undefined ? (
           <p class="cause warn">Failed at first: {messageOf(error)}</p>
         ) : (
-          <Cause error={error} code={step.code} cause={step.cause} />
+          <Cause error={error} code={step.code} cause={step.cause} stack={step.stack} />
         )}
-        <Cause error={undo?.error} />
+        <Cause error={undo?.error} stack={undo?.stack} />
       </div>
     </li>
   );
 }
 
-function progressOf({ kind, status, startedAtMs, endedAtMs, dueAtMs, error, result }: Step): string {
+function progressOf({ kind, status, startedAtMs, endedAtMs, dueAtMs, error, result, isHeld, hasLost }: Step): string {
+  if (isHeld) return 'Held until you retry or cancel the run';
   const due = dueAtMs === undefined ? null : distanceText(dueAtMs);
   if (status === 'pending' && kind === 'waitFor') return `Waits for this event${due ? `; times out ${due}` : ''}`;
   if (status === 'pending' && kind === 'call') return 'Waits for the reply';
   if (status === 'pending' && kind === 'emit') return 'Not emitted yet';
   if (status === 'pending' && kind === 'sleep') return `Sleeps; wakes ${due}`;
   if (status === 'pending') return error !== undefined && due !== null ? `Next attempt ${due}` : 'Running';
-  if (status === 'abandoned') return 'Abandoned';
+  if (status === 'abandoned') return hasLost ? 'Lost its race' : 'Abandoned';
   const took = durationText((endedAtMs ?? startedAtMs) - startedAtMs);
   if (status === 'failed') return `Failed after ${took}`;
   if (kind === 'waitFor') return `${result === undefined ? 'Timed out' : 'Arrived'} after ${took}`;
   return kind === 'emit' ? 'Emitted' : kind === 'sleep' ? `Slept for ${took}` : `Done in ${took}`;
 }
 
-function Cause({ error, code, cause }: Pick<Step, 'error' | 'code' | 'cause'>): JSX.Element | null {
+function Cause({
+  error,
+  code,
+  cause,
+  stack,
+}: Pick<Step, 'error' | 'code' | 'cause'> & { stack: string | undefined }): JSX.Element | null {
   if (error === undefined) return null;
   return (
-    <div class="cause bad">
-      {linesOf({ message: messageOf(error), code, cause }).map((line, depth) => (
-        <div key={depth}>{depth === 0 ? line : `Caused by: ${line}`}</div>
-      ))}
-    </div>
+    <>
+      <div class="cause bad">
+        {linesOf({ message: messageOf(error), code, cause }).map((line, depth) => (
+          <div key={depth}>{depth === 0 ? line : `Caused by: ${line}`}</div>
+        ))}
+      </div>
+      <Value label="Stack" value={stack} />
+    </>
   );
 }
 

@@ -4,14 +4,43 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ask } from './api.js';
 import { Icon } from './icons.js';
-import { useSettled } from './requests.js';
+import { useAnswer, useSettled } from './requests.js';
 import { go, linkTo } from './route.js';
+
+const TENANT_KEYS = 50;
 
 export function KeyLink({ name }: { readonly name: unknown }): JSX.Element | null {
   return typeof name !== 'string' || name === '' ? null : (
     <a class="key-link" href={linkTo('key', { key: name })}>
       {name}
     </a>
+  );
+}
+
+/** For a name that may be a tenant's: its first keys, and the way to all its runs. */
+export function KeysOfTenant({ name }: { readonly name: string }): JSX.Element | null {
+  const prefix = name.endsWith('/') ? name : `${name}/`;
+  const keys = useAnswer<readonly string[]>('keys.search', { prefix, limit: TENANT_KEYS + 1 }).answer ?? [];
+  const workflows = useAnswer<readonly string[]>('runs.pipelines').answer ?? [];
+  if (keys.length === 0) return null;
+  return (
+    <section class="card tenant-keys" aria-label={`Keys of ${name}`}>
+      <h2>
+        {keys.length > TENANT_KEYS ? `The first ${TENANT_KEYS} keys` : 'Keys'} that start with {prefix}
+      </h2>
+      <p>
+        {keys.slice(0, TENANT_KEYS).map((key) => (
+          <KeyLink key={key} name={key} />
+        ))}
+      </p>
+      <p>
+        {workflows.map((pipeline) => (
+          <a key={pipeline} href={linkTo('runs', { pipeline, prefix })}>
+            Runs in {pipeline}
+          </a>
+        ))}
+      </p>
+    </section>
   );
 }
 
@@ -44,7 +73,7 @@ export function KeySearch(): JSX.Element {
         <input
           type="search"
           aria-label="Look up a customer, order or other ID"
-          placeholder="Find a key: a customer, an order, a run"
+          placeholder="Find a key: a tenant, an order, a run"
           autocomplete="off"
           spellcheck={false}
           value={typed}

@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import { Icon, type IconName } from './icons.js';
-import { isStoredRun, RunChanges } from './key-run.js';
+import { isRunFailure, isStoredRun, RunChanges } from './key-run.js';
 import { linkTo } from './route.js';
 import { Badge, countText, durationText, type Tone } from './widgets.js';
 
@@ -24,6 +24,8 @@ const OUTCOMES: Readonly<Record<TimelineEntry['outcome'], readonly [tone: Tone, 
 };
 
 export function titleOf({ event, outcome, state, timers }: TimelineEntry): string {
+  if (outcome === 'set' && isStoredRun(state) && timers?.some(({ name }) => name === 'cancel'))
+    return 'Cancel requested';
   if (outcome === 'set')
     return isStoredRun(state) && timers?.some(({ name }) => name === 'retry') ? 'Retry requested' : 'Key edited';
   if ((event.timer ?? event.task) !== undefined && isStoredRun(state)) return 'Workflow continued';
@@ -81,7 +83,8 @@ interface EntryProps {
 
 function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
   const { pipeline, atMs, event, outcome, attempts, error, reason, emitted, moreEmitted, cursor } = entry;
-  const [tone, icon, label] = OUTCOMES[outcome];
+  const [tone, icon, label] =
+    outcome === 'handled' && isRunFailure(entry) ? (['bad', 'cross', 'Failed'] as const) : OUTCOMES[outcome];
   const { topic, id, partition, offset } = event;
   const time = new Date(atMs);
   const row = useRef<HTMLLIElement>(null);
@@ -94,7 +97,7 @@ function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
         {cursor === undefined ? 'now' : time.toLocaleTimeString(undefined, { hourCycle: 'h23' })}
       </time>
       <span class={`dot ${tone}`}>
-        <Icon name={outcome === 'handled' && event.timer !== undefined ? 'schedules' : icon} />
+        <Icon name={tone === 'good' && event.timer !== undefined ? 'schedules' : icon} />
       </span>
       <div>
         <p class="what">

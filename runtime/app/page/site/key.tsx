@@ -11,6 +11,7 @@ import { Icon } from './icons.js';
 import { Part } from './key-part.js';
 import { Erase } from './key-repairs.js';
 import { isRun } from './key-run.js';
+import { KeysOfTenant } from './key-search.js';
 import { Timeline, titleOf } from './key-timeline.js';
 import { useAnswer, usePieces } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
@@ -54,6 +55,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   const last = newest.answer.findLast(({ cursor }) => cursor !== undefined);
   const seen = new Set(newest.answer.map((entry) => entry.pipeline));
   const own = parts.filter((part) => seen.has(part.pipeline) || part.isStored || part.letters.length > 0);
+  const hasRun = own.some(({ run }) => run);
   const streaming = streamingParts(own, cards);
   const older = (): void => (limit < LIMIT_MAX ? setLimit(Math.min(LIMIT_MAX, 2 * limit)) : setBefore(past[0]?.cursor));
   return (
@@ -67,8 +69,9 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
       </p>
       {problem}
       <Attention name={key} present={present} parts={own} cards={cards} />
-      <div class="key-columns">
-        <section aria-label="Timeline">
+      <KeysOfTenant name={key} />
+      <div class={`key-columns ${hasRun ? 'with-run' : ''}`}>
+        <section aria-label="Timeline" hidden={hasRun && keepMs === 0 && chosen.answer.length === 0}>
           <header>
             <h2>Timeline</h2>
             {parts.length > 1 && <Field label="Show" value={only} onValue={setOnly} list={[ALL, ...names]} />}
@@ -124,6 +127,7 @@ function Verdict({ present, parts }: KeyFacts): JSX.Element | null {
   const letters = parts.flatMap((part) => part.letters).length;
   if (has('parked')) return <Badge tone="bad">Parked</Badge>;
   if (letters > 0) return <Badge tone="bad">{countText(letters, 'dead letter')}</Badge>;
+  if (hasRun('held')) return <Badge tone="warn">Held</Badge>;
   if (hasRun('failed')) return <Badge tone="bad">Failed</Badge>;
   if (parts.some(({ labels }) => labels?.problem !== undefined)) return <Badge tone="warn">Needs attention</Badge>;
   if (has('retrying')) return <Badge tone="warn">Retrying</Badge>;
@@ -135,7 +139,7 @@ function Verdict({ present, parts }: KeyFacts): JSX.Element | null {
 /** Why the key waits in each pipeline, its label `problem`, and its dead letters. */
 function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCard[] }): JSX.Element | null {
   const { name: key, present, parts, cards } = props;
-  const items = parts.flatMap(({ pipeline, letters, labels }) => {
+  const items = parts.flatMap(({ pipeline, letters, labels, run }) => {
     const first = present.find((entry) => entry.pipeline === pipeline);
     const card = cards.find(({ name }) => name === pipeline);
     const holdUp = card?.state === 'paused' ? 'the pipeline is paused' : card?.stall?.detail;
@@ -146,7 +150,7 @@ function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCar
       ...(first?.reason === undefined ? [] : [<Waiting key={pipeline} entry={first} />]),
       ...warning('New events wait', first === undefined ? holdUp : undefined),
       ...warning('Its tenant has a backlog', ofTenant),
-      ...warning('Problem', labels?.problem),
+      ...warning('Problem', run?.status === 'held' ? undefined : labels?.problem),
       ...letters.map((letter) => (
         <Letter key={`${pipeline}/${fieldsOf(letter).id}`} {...{ pipeline, letter }} name={key} />
       )),

@@ -12,7 +12,7 @@ interface Page<Item> {
 
 /** Other parameters lead back to the first page. `items` is null until one has arrived. */
 export function usePages<Item>(name: string, params: Params, { everyMs = 2000 } = {}) {
-  const list = JSON.stringify(params);
+  const list = JSON.stringify([name, params]);
   const [visited, setVisited] = useState({ list, starts: [] as readonly string[] });
   if (visited.list !== list) setVisited({ list, starts: [] });
   const starts = visited.list === list ? visited.starts : [];

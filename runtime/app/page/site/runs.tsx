@@ -2,31 +2,21 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { RunCounts, RunRow } from '#runtime/app/requests/run-requests.js';
-import { ask } from './api.js';
+import type { RunCounts } from '#runtime/app/requests/run-requests.js';
+import type { RunRow } from '#runtime/app/requests/run-row.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
 import { useAnswer, useSettled } from './requests.js';
 import { go, linkTo, type ViewProps } from './route.js';
-import {
-  Badge,
-  countText,
-  durationText,
-  Field,
-  Heading,
-  Loading,
-  Problem,
-  Repair,
-  Table,
-  type Tone,
-  When,
-} from './widgets.js';
+import { ChangeAll, RunActions } from './run-actions.js';
+import { Badge, countText, durationText, Field, Heading, Loading, Problem, Table, type Tone, When } from './widgets.js';
 
 const PAGE = 50;
 const REPEAT = { everyMs: 2000 };
 const STATUSES: ReadonlyMap<string, readonly [label: string, tone: Tone]> = new Map([
   ['running', ['Running', 'busy']],
+  ['held', ['Held', 'warn']],
   ['failed', ['Failed', 'bad']],
   ['done', ['Done', 'good']],
   ['cancelled', ['Cancelled', 'quiet']],
@@ -37,12 +27,15 @@ type Filter = {
   readonly pipeline: string;
   readonly status: string | undefined;
   readonly prefix: string;
+  /** In the browser's time zone, or empty. */
+  readonly since: string;
+  readonly until: string;
 };
 
 export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
   const { answer: names, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
   if (names === null) return problem === null ? <Loading /> : <Problem text={problem} />;
-  const { pipeline = names[0], status, prefix = '' } = params;
+  const { pipeline = names[0], status, prefix = '', since = '', until = '' } = params;
   const holdUps = (dashboard?.pipelines ?? [])
     .filter(({ name, stall }) => name === pipeline || stall?.cause === 'loading')
     .flatMap(({ name, findings }) => findings.map((one) => ({ ...one, pipeline: name })))
@@ -58,14 +51,18 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
       {pipeline === undefined ? (
         <p class="card empty">No runs yet. They appear here once a workflow has started.</p>
       ) : (
-        <Runs key={pipeline} names={[...new Set([...names, pipeline])]} filter={{ pipeline, status, prefix }} />
+        <Runs
+          key={pipeline}
+          names={[...new Set([...names, pipeline])]}
+          filter={{ pipeline, status, prefix, since, until }}
+        />
       )}
     </>
   );
 }
 
 function Runs({ names, filter }: { readonly names: readonly string[]; readonly filter: Filter }): JSX.Element {
-  const { pipeline, prefix } = filter;
+  const { pipeline, status, prefix, since, until } = filter;
   const [typed, setTyped] = useState(prefix);
   const settled = useSettled(typed);
   // The address has the filter, so that it is still there when you come back from a run.
@@ -76,7 +73,11 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
     if (settled !== prefix) setTyped(prefix);
   }, [prefix]);
   const counts = useAnswer<RunCounts>('runs.count', { pipeline, prefix }, REPEAT);
-  const { items, isFirst, problem, again, pager } = usePages<RunRow>('runs.list', { ...filter, limit: PAGE });
+  const wanted = { pipeline, status, prefix, sinceMs: timeOf(since), untilMs: timeOf(until) };
+  // Only the list in key order has the runs without labels.
+  const list = counts.answer?.unlabeled && !(status || since || until) ? 'runs.list' : 'runs.newest';
+  const { items, isFirst, problem, again, pager } = usePages<RunRow>(list, { ...wanted, limit: PAGE });
+  const setTime = (name: string) => (time: string) => location.replace(linkTo('runs', { ...filter, [name]: time }));
   const refresh = (): void => {
     again();
     counts.again();
@@ -90,10 +91,20 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
           value={pipeline}
           onValue={(name) => go('runs', { ...filter, pipeline: name })}
         />
-        <Field label="Key starts with" type="search" placeholder="All keys" value={typed} onValue={setTyped} />
+        <Field label="Key starts with" type="search" placeholder="tenant/" value={typed} onValue={setTyped} />
+        <Field label="Started from" type="datetime-local" value={since} onValue={setTime('since')} />
+        <Field label="Started before" type="datetime-local" value={until} onValue={setTime('until')} />
       </div>
       <Problem text={counts.problem ?? problem} />
       {counts.answer !== null && <Counts counts={counts.answer} filter={filter} />}
+      <div class="actions for-all">
+        <small>
+          {list === 'runs.list' ? 'In key order.' : 'Newest first.'}
+          {(since || until) && ' The counts are for all times.'}
+        </small>
+        <ChangeAll action="retry" filter={wanted} onDone={refresh} />
+        <ChangeAll action="cancel" filter={wanted} onDone={refresh} />
+      </div>
       {items !== null && (
         <Table
           caption="Runs"
@@ -107,13 +118,18 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
             <Details key="details" run={run} />,
             run.startedAtMs !== null && <When key="started" ms={run.startedAtMs} />,
             run.startedAtMs !== null && durationText((run.endedAtMs ?? Date.now()) - run.startedAtMs),
-            run.canRetry && <RetryRun key="retry" pipeline={pipeline} name={run.key} onDone={refresh} />,
+            <RunActions key="actions" pipeline={pipeline} run={run} onDone={refresh} />,
           ])}
         />
       )}
       {pager}
     </div>
   );
+}
+
+/** While you type a year, it is first a small number. */
+function timeOf(local: string): number | undefined {
+  return Date.parse(local) > 0 ? Date.parse(local) : undefined;
 }
 
 function Counts({ counts: { byStatus, unlabeled }, filter }: { counts: RunCounts; filter: Filter }): JSX.Element {
@@ -151,7 +167,7 @@ export function RunStatus({ status }: { readonly status: string }): JSX.Element 
   return <Badge tone={tone}>{label}</Badge>;
 }
 
-function Details({ run: { waitsFor, error, canRetry } }: { readonly run: RunRow }): JSX.Element {
+function Details({ run: { waitsFor, error, status } }: { readonly run: RunRow }): JSX.Element {
   return (
     <>
       {waitsFor !== null && (
@@ -159,28 +175,7 @@ function Details({ run: { waitsFor, error, canRetry } }: { readonly run: RunRow 
           <span class="quiet">Waits for</span> {waitsFor.replace(/^waitFor /, 'event ').replace(/^sleep /, 'timer ')}
         </div>
       )}
-      {error !== null && <div class={canRetry ? 'problem' : 'quiet'}>{error}</div>}
+      {error !== null && <div class={status === 'cancelled' ? 'quiet' : 'problem'}>{error}</div>}
     </>
-  );
-}
-
-export function RetryRun({
-  pipeline,
-  name,
-  onDone,
-}: {
-  pipeline: string;
-  name: string;
-  onDone?: () => void;
-}): JSX.Element {
-  const retry = async (): Promise<void> => {
-    const { retried } = await ask<{ readonly retried: number }>('runs.retry', { pipeline, keys: [name] });
-    if (retried === 0) throw new Error('Nothing was retried: the run has continued, or is gone.');
-    onDone?.();
-  };
-  return (
-    <Repair label="Retry" act={retry}>
-      The run of <b>{name}</b> continues. Its failed and undone steps run again, and the other results stay.
-    </Repair>
   );
 }
