@@ -20,6 +20,7 @@ import { type PowerCut, powerCutsOf, restoreDisk } from '../support/sync-record.
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
+import { unpackFixture } from '../support/unpack-fixture.ts';
 
 const t = suite('faults/power cut before a save', { timeoutMs: 300_000 });
 const directory = makeTemporaryDirectory('power-cut-positions');
@@ -123,6 +124,17 @@ t('a move to Kafka repeats nothing', async () => {
     await run({ ...depositConfig(dataDir), propagator: { use: 'kafka', options: { brokers } } }),
     rounds,
   );
+});
+
+t('data of format 9, which has no notes, continues exactly after a kill', async () => {
+  // Three rounds were handled, and a fourth was published.
+  unpackFixture('killed-version-9', `${dataDir}-old`);
+  for (const balance of [5, 6]) {
+    const runtime = await run(depositConfig(`${dataDir}-old`));
+    await requestAll(runtime, 'deposit');
+    await expectBalance(runtime, balance);
+    await runtime.stop();
+  }
 });
 
 t('a Kafka client sees the exact offsets of a running pipeline, and a drain and a stop save them', async () => {
