@@ -22,6 +22,8 @@ const KEYS = range(12, (n) => `k${n}`);
 const PATIENCE = { withinMs: 60_000 };
 const log = (): void => {};
 const fired: string[] = [];
+const firedBy = new Map<string, string>();
+let areTimersBroken = false;
 const stores = makeTemporaryDirectory('shared-keys');
 let brokers: string;
 let server: Runtime;
@@ -43,7 +45,11 @@ async function startWorker(worker: string): Promise<Runtime> {
         const next = { count: (state?.count ?? 0) + 1, worker };
         return { state: next, reply: next };
       },
-      onTimer: ({ key }) => void fired.push(key),
+      onTimer({ key }) {
+        if (areTimersBroken) throw new NonRetryableError('no');
+        fired.push(key);
+        firedBy.set(key, worker);
+      },
     }),
   });
   const propagator = { use: 'kafka', options: { brokers, partitions: 4 } };
@@ -283,6 +289,43 @@ t('a timer waits for the backlog of its partition, which has the event that canc
   }, PATIENCE);
   assert.equal(fired, [kept]);
 });
+
+t(
+  'after a growth, large entries, delayed events and redriven timers are where the events of their keys go',
+  async () => {
+    const value = 'x'.repeat(300_000);
+    const letters = (): number => first.pipelines.deadLetters().length + second.pipelines.deadLetters().length;
+    const [lettersBefore, cancelled, split] = [letters(), total('cancelled'), total('splitKeys')];
+    const notbefore = new Date(Date.now() + 3_600_000).toISOString();
+    await Promise.all(KEYS.map((key) => first.setState('visits', key, { entries: { large: value } })));
+    areTimersBroken = true;
+    await first.publish(
+      'in',
+      KEYS.flatMap((key) => [
+        { ...visit(key), type: 'arm' },
+        { ...visit(key), notbefore },
+      ]),
+    );
+    await eventually(() => letters() === lettersBefore + KEYS.length && total('delayed') === KEYS.length, PATIENCE);
+    areTimersBroken = false;
+    firedBy.clear();
+
+    await first.pipelines.growExternalTopic('in', 7);
+    await visitAll();
+    await second.pipelines.redrive({ pipeline: 'visits' });
+    await eventually(() => firedBy.size === KEYS.length, PATIENCE);
+    assert.equal(
+      KEYS.map((key) => firedBy.get(key)),
+      (await statesOf(first)).map((state) => propertiesOf(state).worker),
+    );
+    for (const key of KEYS) {
+      assert.equal(await collect(second.entries('visits', key)), [{ name: 'large', value }]);
+      await first.cancel('visits', { key });
+    }
+    await eventually(() => total('cancelled') === cancelled + KEYS.length && total('delayed') === 0, PATIENCE);
+    assert.is(total('splitKeys'), split);
+  },
+);
 
 t.after(() => stores.remove());
 

@@ -3,6 +3,7 @@
 import type { Delivery } from '../contracts.ts';
 import type { PendingEvent } from '../scheduling/pending-event.ts';
 import type { ParkedKey } from '../scheduling/scheduler.ts';
+import { FORWARDED_MS_MAX } from '../state/key-homes.ts';
 import { timerIn } from '../state/key-record.ts';
 import { taskOfEvent } from '../tasks/task-record.ts';
 import type { TimelineEntry, TimelineEvent } from './entry.ts';
@@ -54,6 +55,7 @@ function doingOf(pending: PendingEvent, index: number, { key, parked, holdUp }: 
   const dueMs = Math.round(pending.dueMs);
   const waiting = (reason: string): Doing => ({ outcome: 'waiting', reason });
   if (isInProgress) return { outcome: 'running' };
+  if (status === 'delayed' && dueMs < FORWARDED_MS_MAX) return waiting('it was forwarded, and earlier events go first');
   if (status === 'delayed') return { ...waiting('its notbefore time has not come'), dueMs };
   if (status === 'throttled') return { ...waiting('the key has reached its rate limit'), dueMs };
   if (status === 'retrying') {

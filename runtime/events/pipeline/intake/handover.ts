@@ -10,8 +10,8 @@ import type { Seams } from '../../shared/seams.ts';
 const LOOK_MS = 20;
 /** How long an aborted call has to return. */
 const ABORTED_MS = 500;
-/** A process that cannot commit must not keep the partition from one that can. */
-const COMMIT_MS = 10_000;
+/** Hundreds of results may queue for a slow broker. But a process that cannot commit at all must not keep the partition. */
+const COMMIT_MS = 60_000;
 
 /** What a handover needs of a sink's tasks. */
 export interface LeavingTasks {
@@ -44,7 +44,12 @@ export async function finishPartition(partition: number, options: HandoverOption
   if (isOurs()) tasks()?.interrupt(reason, partition);
   await waitWhile(() => tasks()?.runningIn(partition), ABORTED_MS);
   if (isOurs()) tasks()?.leaveBehind(partition);
-  await waitWhile(() => tasks()?.isCommitting(partition) || scheduler.countIn(partition, 'committing'), COMMIT_MS);
+  const isCommitting = () => tasks()?.isCommitting(partition) || scheduler.countIn(partition, 'committing') > 0;
+  await waitWhile(isCommitting, COMMIT_MS);
+  if (isOurs() && isCommitting())
+    seams.log.warn(
+      `partition ${partition} moves with results that were not committed within ${COMMIT_MS} ms: their work runs again`,
+    );
   const running = scheduler.countIn(partition, 'running');
   if (running > 0 && isOurs()) seams.log.warn(`${running} running events are aborted, and run again: ${reason}`);
 }

@@ -86,6 +86,8 @@ const NO_SINK: SinkStatus = Object.freeze({
 
 /** After their signals are aborted, handlers get this long to end, and what is done gets this long to be committed. */
 const ABORTED_MS = 500;
+/** How long a stop waits for its last commit at an external broker. */
+const BROKER_COMMIT_MS = 5000;
 
 export class Pipeline {
   readonly name: string;
@@ -325,7 +327,9 @@ export class Pipeline {
       if (unfinished > 0)
         this.#log.warn(`${unfinished} events did not finish within ${boundMs} ms (stopTimeoutMs): ${fate}`);
     }
-    await isBefore(AbortSignal.timeout(ABORTED_MS), sink.intake.guard?.onCleanStop() ?? Promise.resolve());
+    // Without these commits, the next process would take this stop for a crash.
+    const recorded = Promise.all([sink.intake.guard?.onCleanStop(), sink.untilTasksAreStored()]);
+    await isBefore(AbortSignal.timeout(this.#topic.propagator.external ? BROKER_COMMIT_MS : ABORTED_MS), recorded);
     this.#reportLeft(sink);
     return isInTime || unfinished === 0;
   }

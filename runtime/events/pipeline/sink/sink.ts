@@ -583,6 +583,11 @@ export class Sink implements IntakeReader {
     this.#quietWaits -= 1;
   }
 
+  /** Resolves once the outcomes, interruptions and retries of tasks are committed, or on closing. */
+  async untilTasksAreStored(): Promise<void> {
+    await this.#until(() => !this.tasks?.outcomes.held && !this.tasks?.attempts.hasUpdates(() => true));
+  }
+
   /** Resolves once no task is running, or on closing. */
   async untilTasksFinish(): Promise<void> {
     await this.#until(() => !this.tasks?.attempts.size);

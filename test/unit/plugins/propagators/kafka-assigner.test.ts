@@ -1,0 +1,39 @@
+/** Which member of a Kafka group gets which partitions. */
+
+import { assignBySubscription, protocolOf } from '../../../../plugins/propagators/kafka/assigner.ts';
+import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
+
+const t = suite('plugins/propagators/kafka assigner');
+
+/** @param had  for each member, its partitions or what another program sends */
+function assign(had: readonly (readonly number[] | string)[], count: number, known = count) {
+  const members = had.map((partitions, at) => {
+    const metadata = typeof partitions === 'string' ? partitions : protocolOf(() => ({ partitions, count })).metadata;
+    return [`member ${at}`, { topics: ['in'], metadata: Buffer.from(metadata) }] as const;
+  });
+  const metadata = { topics: new Map([['in', { partitionsCount: known }]]) };
+  const assigned = assignBySubscription('', unchecked(new Map(members)), new Set(), unchecked(metadata));
+  return assigned.map(({ assignments }) => assignments.get('in')?.partitions.join('')).join(' ');
+}
+
+t('only the partitions move that balance needs', () => {
+  assert.is(assign([[], [0, 2, 4], [1, 3, 5]], 6), '45 02 13');
+  assert.is(
+    assign(
+      [
+        [4, 5],
+        [1, 3],
+      ],
+      6,
+    ),
+    '450 132',
+  );
+  assert.is(assign([[], [0]], 1), ' 0');
+});
+
+t('each partition has one member, whatever they claim, and however old the metadata of the leader is', () => {
+  assert.is(assign([[0, 9], [0], '', 'null'], 4, 1), '0 1 2 3');
+});
+
+t.run();
