@@ -1,6 +1,6 @@
 /** The opening view says which pipeline is not moving, and why. */
 
-import { UnavailableError } from '../../core/hooks/index.ts';
+import { defineHandler, UnavailableError } from '../../core/hooks/index.ts';
 import { assert } from '../support/suite.ts';
 import { assertAccessible, browserSuite, servePage } from './browser.ts';
 import { Looking } from './looking.ts';
@@ -35,6 +35,29 @@ stall('a stalled pipeline shows its reason and its events, until it moves again'
     isAway = false;
     await looking.end();
     await served.runtime.close();
+  }
+});
+
+stall('waiting and running tasks count on the opening view, and paused ones can be resumed', async () => {
+  const create = () => ({ handle: () => ({ tasks: { job: {} } }), runTask: () => new Promise(() => {}), onTask() {} });
+  const use = defineHandler({ name: 'jobs', tasks: true, concurrency: 5, create });
+  const { runtime, address } = await servePage({ pipelines: [{ name: 'jobs', topic: 'jobs', handler: { use } }] });
+  const looking = await Looking.begin();
+  try {
+    await runtime.pause('jobs', { only: 'tasks' });
+    await runtime.publish(
+      'jobs',
+      Array.from({ length: 260 }, (_, n) => ({ type: 'job', partitionkey: `${n}` })),
+    );
+    const page = await looking.at(address);
+    await page.getByRole('link', { name: /^jobs Tasks paused .* 260 waiting/ }).click();
+    await page.getByRole('button', { name: 'Resume' }).click();
+    await page.getByText(/^255 oldest/).waitFor();
+    await page.goBack();
+    await page.getByRole('row', { name: / 255 .* 5 of 5 / }).waitFor();
+  } finally {
+    await looking.end();
+    await runtime.close();
   }
 });
 

@@ -178,6 +178,33 @@ t('each lists the dead letters of both, without those that the other has redrive
   assert.equal([(await a.deadLetters('chat')).length, (await b.deadLetters('chat')).length], [10, 10]);
 });
 
+t('each counts the work of both, and a pause of tasks holds those of both', async () => {
+  const untilWork = (expected: string) =>
+    eventually(async () => {
+      const works = [(await a.statusOf('chat')).work, (await api<Dashboard>(b, 'dashboard')).pipelines[0]?.work];
+      return works.every((work) => [work?.waiting, work?.delayed, work?.running, work?.failed].join() === expected);
+    }, PATIENCE);
+  await a.pause('chat', { only: 'tasks' });
+  await eventually(async () => (await b.statusOf('chat')).tasks?.isPaused, PATIENCE);
+  await send('counted', 'ask');
+  await untilWork('12,12,0,10');
+  await b.resume('chat');
+  await untilWork('0,12,12,10');
+  await a.erase({ prefix: 'counted/' });
+  await untilWork('0,12,0,10');
+});
+
+t('dead letters count beyond the thousand that are listed', async () => {
+  const { failed } = (await a.statusOf('chat')).work;
+  await a.publish(
+    'chat',
+    range(1100, String).map((n) => ({ type: 'bad', partitionkey: `many/${n}` })),
+  );
+  await eventually(async () => (await b.statusOf('chat')).work.failed === failed + 1100, PATIENCE);
+  await b.erase({ prefix: 'many/' });
+  await eventually(async () => (await a.statusOf('chat')).work.failed === failed, PATIENCE);
+});
+
 t(
   'an erase covers the partitions of a process that stops meanwhile, whose dead letters stay in the health',
   async () => {

@@ -65,6 +65,8 @@ export const SLOW: readonly string[] = [
   'unit/runtime/app/testing/idle',
   'unit/runtime/app/testing/like-production',
   'unit/runtime/events/pipeline/erase',
+  'unit/runtime/events/pipeline/reload/live-limits',
   'unit/runtime/events/pipeline/reload/reload',
+  'unit/runtime/events/pipeline/sink/work',
   'unit/runtime/events/store/ordered-store',
 ];

@@ -5,7 +5,7 @@ import { partText } from '../../../core/events/disk/disk-text.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
-import { describeHeld } from '../processes/combined-flows.ts';
+import { callMsOf, describeHeld } from '../processes/combined-flows.ts';
 import type { RuntimeStatus } from '../runtime.ts';
 import type { FlowSeries } from './flow-history.ts';
 
@@ -34,6 +34,9 @@ export type TopicFacts = Pick<RuntimeStatus, 'damaged' | 'pipelines'>;
 export const RECENT_SAMPLES = 12;
 /** A backlog that takes less time than this is ordinary. */
 const BEHIND_SECONDS = 30;
+/** A backlog that does not grow is worth a finding once it is this old, and needs this much longer. */
+const LONG_BACKLOG = { ageMs: 10_000, needsMs: 60_000 };
+const SPEED_UP = 'Raise concurrency or threads, or check the handler and its limits.';
 
 const ADVICE: Readonly<Record<Stall['cause'], string>> = {
   'source-failed': 'Fix the cause. A generator starts again after a restart or a change of its configuration.',
@@ -176,7 +179,8 @@ function ofEvents(facts: PipelineFacts): readonly Finding[] {
     const detail = `it is retrying ${count(retrying, 'event')}, and has handled none lately`;
     findings.push({ ...warn('Retrying', failure === null ? detail : `${detail}: ${failure}`), tab: 'retrying' });
   }
-  if (isFree && parked === 0 && !facts.tasks?.isPaused) findings.push(...fallingBehind(recent));
+  if (isFree && parked === 0 && !facts.tasks?.isPaused)
+    findings.push(...[...fallingBehind(recent), ...longBacklog(facts)].slice(0, 1));
   return findings;
 }
 
@@ -195,7 +199,26 @@ function fallingBehind({ handled, waiting }: PipelineFacts['recent']): readonly 
   const rate = handled.reduce<number>((sum, one) => sum + (one ?? 0), 0) / handled.length;
   if (last <= rate * BEHIND_SECONDS) return [];
   const detail = `its backlog grew by ${(last - first).toLocaleString('en')} in the last minute`;
-  return [warn('Falling behind', detail, 'Raise concurrency or threads, or check the handler and its limits.')];
+  return [warn('Falling behind', detail, SPEED_UP)];
+}
+
+function longBacklog(facts: PipelineFacts): readonly Finding[] {
+  const { waiting, running, oldestWaitingMs } = facts.work;
+  const needsMs = running === 0 ? 0 : (waiting * (callMsOf(facts) ?? 0)) / running;
+  // Less than one more call for each running one is ordinary, however long the calls are.
+  if (waiting <= running || oldestWaitingMs === null || oldestWaitingMs < LONG_BACKLOG.ageMs) return [];
+  const backlog = (detail: string, ms: number) => [
+    warn(
+      'Backlog',
+      `${waiting.toLocaleString('en')} events or tasks ${detail} ${count(Math.round(ms / 60_000), 'minute')}`,
+      SPEED_UP,
+    ),
+  ];
+  if (needsMs >= LONG_BACKLOG.needsMs) return backlog('wait, which at this pace takes about', needsMs);
+  // Tasks that hang or wait for a rate have no pace, and cause no stall.
+  return facts.tasks?.waiting && oldestWaitingMs >= LONG_BACKLOG.needsMs
+    ? backlog('have waited for up to', oldestWaitingMs)
+    : [];
 }
 
 function bad(label: string, detail: string, advice: string | null = null): Finding {

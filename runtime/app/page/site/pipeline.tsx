@@ -125,6 +125,9 @@ function handlerTiles(pipeline: PipelineCard): Tile[] {
   ];
 }
 
+/** Unlike the tiles, these have no tasks. */
+const EVENT_TABS = ['running', 'retrying', 'delayed'];
+
 function Tabs({
   pipeline,
   params,
@@ -151,8 +154,8 @@ function Tabs({
         {tabs.map(([one, count]) => (
           <li key={one}>
             <a href={linkTo('pipelines', { name, tab: one })} aria-current={one === tab ? 'true' : undefined}>
-              {one === 'state' ? 'State and timers' : one.charAt(0).toUpperCase() + one.slice(1)}{' '}
-              <span>{count.toLocaleString()}</span>
+              {one === 'state' ? 'State and timers' : one.charAt(0).toUpperCase() + one.slice(1)}
+              {pipeline.tasks && EVENT_TABS.includes(one) && ' events'} <span>{count.toLocaleString()}</span>
             </a>
           </li>
         ))}

@@ -1,3 +1,4 @@
+import { NO_WORK } from '../../../../../core/events/scheduling/work.ts';
 import {
   findingsOfPipeline,
   findingsOfProcess,
@@ -14,6 +15,7 @@ const WELL = {
   ...{ name: 'billing', topic: 'orders', state: 'running', generator: 'no generator', stall: null, failure: null },
   ...{
     parked: 0,
+    work: NO_WORK,
     parkedKeys: 0,
     stoppedPartitions: [],
     retrying: 0,
@@ -69,6 +71,15 @@ health('a pipeline falls behind if its backlog keeps growing and is more than a 
   assert.is(labels({ recent: minute(10, (at) => 100 * at) }), 'warn Falling behind');
   assert.is(labels({ recent: minute(1000, (at) => 100 * at) }), '');
   assert.is(labels({ recent: minute(10, (at) => 10_000 - at) }), '');
+});
+
+health('a backlog that does not grow is a finding if it is old and needs minutes', () => {
+  const tasks = { running: 5, waiting: 0, ended: 0, retried: 0, failed: 0, reason: null, callMs: 3000 };
+  const labelsOf = (waiting: number, oldestWaitingMs: number) =>
+    labels({ tasks, handlerMs: 1, work: { ...NO_WORK, running: 5, waiting, oldestWaitingMs } });
+  assert.equal([labelsOf(260, 20_000), labelsOf(260, 1000), labelsOf(20, 20_000)], ['warn Backlog', '', '']);
+  const work = { ...NO_WORK, running: 5, waiting: 20, oldestWaitingMs: 90_000 };
+  assert.is(labels({ tasks: { ...tasks, waiting: 20, callMs: 0 }, work }), 'warn Backlog');
 });
 
 health('a process without a quorum or a connection says so', () => {
