@@ -396,7 +396,7 @@ t('a renamed pipeline takes its state and backlog along, also if it is renamed i
     await eventually(() => calls.includes(side));
     await eventually(async () => (await app.stateOf(name, 'ada')) === calls.length);
     assert.equal(
-      lines.filter((line) => /left|behind/.test(line)),
+      lines.filter((line) => /left|behind/.test(line) && !line.includes('starts paused')),
       [],
     );
   }

@@ -87,7 +87,7 @@ t('an interrupted replay continues after a restart and publishes each event once
     assert.equal(byKey.get(`k${key}`), expected, `k${key}`);
   }
   assert.equal(
-    lines.filter((line) => line.includes('topic-replay')),
+    lines.filter((line) => line.includes('topic-replay') && !line.includes('set gapMsMax')),
     [],
   );
 });

@@ -13,14 +13,15 @@ import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts'
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
-import { definableSettings, limitOf } from '../../events/pipeline/config/handler-defaults.ts';
 import { stepOf } from '../../events/pipeline/config/inline-plugin.ts';
 import {
   type Config,
+  definableSettings,
   HANDLER_SETTINGS,
   HANDLING_SETTINGS,
   type HandlerConfig,
   type HandlingConfig,
+  limitOf,
   NO_STEP,
   PIPELINE_SETTINGS,
   type PipelineConfig,

@@ -15,8 +15,10 @@ import {
   type EventRetryPolicy,
   POISON_POLICIES,
 } from '../../../../core/events/scheduling/poison.ts';
+import type { HandlerDefaults } from '../../../../core/hooks/handler-defaults.ts';
 import {
   checked,
+  complete,
   derived,
   type Field,
   flag,
@@ -27,6 +29,7 @@ import {
   optional,
   textLike,
   type ValuesOf,
+  type Written,
   written,
 } from '../../../../core/kit/fields.ts';
 import type { EnsembleConfig, ServerConfig } from '../../../ensemble/replica/ensemble-config.ts';
@@ -263,4 +266,44 @@ export function withStoredNames<Flow extends Pick<Config, 'pipelines'>>(
 /** For items of a list: an invalid one keeps its place, so that problems of later ones name the right index. */
 export function inPlace<Value>(inner: Field<Value>, otherwise: Value): Field<Value> {
   return { ...inner, read: (value, path, issues) => inner.read(value, path, issues) ?? otherwise };
+}
+
+export type DefinableValues = Pick<Written<typeof HANDLER_SETTINGS>, keyof HandlerDefaults>;
+type Settings = Pick<HandlerConfig, keyof HandlerDefaults>;
+
+/**
+ * What the configuration has written. Definitions are loaded after it is completed, and must tell its values from its defaults.
+ * A symbol survives copies, and is neither printed nor compared.
+ */
+export const WRITTEN = Symbol('written');
+export type WithWritten = { readonly [WRITTEN]?: DefinableValues };
+
+export function definableSettings(given: DefinableValues): Settings {
+  const settings: Settings & WithWritten = {
+    timeoutMs: complete(HANDLER_SETTINGS, given).timeoutMs,
+    retry: complete(EVENT_RETRY_SETTINGS, given.retry),
+    limits: limitsOf(given.limits),
+    priorities: given.priorities === true,
+    ...(typeof given.limiter === 'string' && { limiter: given.limiter }),
+    [WRITTEN]: given,
+  };
+  return settings;
+}
+
+type LimitValues = Written<typeof LIMIT_SETTINGS>;
+
+function limitsOf(
+  given: LimitValues & { readonly perKey?: LimitValues; readonly perTenant?: LimitValues } = {},
+): HandlingLimits {
+  return {
+    ...limitOf(given),
+    perKey: limitOf(given.perKey),
+    ...(given.perTenant && { perTenant: limitOf(given.perTenant) }),
+  };
+}
+
+/** The default burst is the number of events of one second. */
+export function limitOf({ concurrent = null, perSecond = null, burst }: LimitValues = {}): Limits {
+  const rate = perSecond === null ? null : { perSecond, burst: burst ?? Math.max(1, Math.floor(perSecond)) };
+  return { concurrent, rate };
 }
