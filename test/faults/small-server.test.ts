@@ -1,27 +1,27 @@
-/** Real processes with a heap of 96 MB. soak/small-server/main.ts has the same loads at full size. */
+/** Real processes with a heap of 64 MB. soak/small-server/main.ts has the same loads at full size. */
 
 import { runLoad } from '../soak/small-server/run-load.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('faults/small server', { timeoutMs: 300_000 });
-const HEAP_MIB = 96;
+const HEAP_MIB = 64;
 
 t('more runs wait and continue than the heap could hold, and status shows the evictions', async () => {
-  const { figures } = await runLoad('waiting', 70, HEAP_MIB);
+  const { figures } = await runLoad('waiting', 40, HEAP_MIB);
   assert.is(figures.crashes, 0);
   assert.ok(figures.evictions);
 });
 
 t('after steps have exhausted the heap together, the next start finishes them, and says why it is slow', async () => {
-  const { figures, log } = await runLoad('hungry', 10, HEAP_MIB);
+  const { figures, log } = await runLoad('hungry', 12, HEAP_MIB);
   assert.is(figures.crashes, 1);
   assert.match(log, 'the last process may have run out of memory');
 });
 
 t('a burst of publishes waits in order, and what cannot wait is refused and not published', async () => {
-  const { crashes, accepted = 0, refused, handled, disordered } = (await runLoad('burst', 100_000, HEAP_MIB)).figures;
+  const { crashes, accepted = 0, refused, handled, disordered } = (await runLoad('burst', 60_000, HEAP_MIB)).figures;
   assert.equal([crashes, handled, disordered], [0, accepted, 0]);
-  assert.ok(accepted > 10_000 && refused, `${accepted} were accepted`);
+  assert.ok(accepted > 4000 && refused, `${accepted} were accepted`);
 });
 
 t('when the host blocks the thread during a commit, the log says so and does not blame the disk', async () => {

@@ -104,42 +104,49 @@ function keyOfStored(record: StoreRecord): string | null {
 const REPLY_NOTES = { from: 'r/', before: 'r0' };
 /** Small, because a reply can have 256 KiB. */
 const PAGE = 64;
-/** A busy key has millions of timeline entries, so an erase removes notes in rounds. */
-export const ROUND_NOTES_MAX = 50_000;
-/** The same for the keys of a prefix. */
+/** A busy key has millions of timeline entries, and the host needs its thread, so an erase reads so much in one round. */
+export const ROUND_READS_MAX = 1000;
+/** Of the keys of a prefix that have waiting events. */
 export const ROUND_KEYS_MAX = 5000;
 
 function keyOfNote({ name, text }: Pick<NoteChange, 'name' | 'text'>): string | null {
   return keyInNoteName(name) ?? (text === null ? null : keyOfReplyNote({ name, text }));
 }
 
-/**
- * One round of tombstones for the key records and the notes that a store has of these keys.
- * @param isOwn  whether this process can commit for a partition
- */
-export function tombstonesIn(
-  records: KeyStore,
-  keys: KeySelection,
-  isOwn: (partition: number) => boolean,
-): readonly StoreRecord[] {
-  const found: StoreRecord[] = [];
-  const add = (record: StoreRecord): void => {
-    if (isOwn(record.partition) && isOfKeys(record, keys)) found.push({ ...record, text: null });
-  };
-  for (const entry of keys.prefix === null ? [] : keysWith(records, keys.prefix)) {
-    add({ type: 'key', ...entry });
-    if (found.length === ROUND_KEYS_MAX) break;
+/** One pass over the key records and the notes that a store has of these keys. The store may change between its rounds. */
+export class TombstoneScan {
+  readonly records: KeyStore;
+  isDone = false;
+  readonly #keys: KeySelection;
+  readonly #candidates: Generator<StoreRecord | null, void>;
+
+  constructor(records: KeyStore, keys: KeySelection) {
+    this.records = records;
+    this.#keys = keys;
+    this.#candidates = candidatesIn(records, keys);
   }
+
+  /** After an error, begin a new scan. @param isOwn  whether this process can commit for a partition */
+  nextRound(isOwn: (partition: number) => boolean): readonly StoreRecord[] {
+    const found: StoreRecord[] = [];
+    for (let reads = 0; reads < ROUND_READS_MAX && !this.isDone; reads += 1) {
+      const { done = false, value: record } = this.#candidates.next();
+      this.isDone = done;
+      if (record && isOwn(record.partition) && isOfKeys(record, this.#keys)) found.push({ ...record, text: null });
+    }
+    return found;
+  }
+}
+
+/** Null stands for a search, which takes time even if it finds nothing. */
+function* candidatesIn(records: KeyStore, keys: KeySelection): Generator<StoreRecord | null, void> {
+  for (const entry of keys.prefix === null ? [] : keysWith(records, keys.prefix)) yield { type: 'key', ...entry };
   for (const key of keys.listed) {
     const older = records.keys({ from: `${key} (`, before: `${key} )`, limit: Infinity });
-    for (const entry of [records.key(key) ?? [], older].flat()) add({ type: 'key', ...entry });
+    for (const entry of [records.key(key) ?? [], older].flat()) yield { type: 'key', ...entry };
+    yield null;
   }
-  const max = found.length + ROUND_NOTES_MAX;
-  for (const note of candidateNotes(records, keys)) {
-    add({ type: 'note', ...note });
-    if (found.length === max) break;
-  }
-  return found;
+  for (const note of candidateNotes(records, keys)) yield note && { type: 'note', ...note };
 }
 
 function* keysWith(records: KeyStore, prefix: string): Generator<StoredKey> {
@@ -151,11 +158,14 @@ function* keysWith(records: KeyStore, prefix: string): Generator<StoredKey> {
 }
 
 /** The notes that are named by these keys, and then all notes of replies. */
-function* candidateNotes(records: KeyStore, keys: KeySelection): Generator<Note> {
+function* candidateNotes(records: KeyStore, keys: KeySelection): Generator<Note | null> {
   for (const kind of keys.prefix === null ? [] : KEY_NOTE_KINDS)
     yield* notesIn(records, pageRange({ prefix: `${kind}/${JSON.stringify(keys.prefix).slice(0, -1)}`, limit: PAGE }));
   for (const key of keys.listed) {
-    for (const kind of KEY_NOTE_KINDS) yield* notesIn(records, keyNoteRange(kind, key));
+    for (const kind of KEY_NOTE_KINDS) {
+      yield* notesIn(records, keyNoteRange(kind, key));
+      yield null;
+    }
   }
   yield* notesIn(records, REPLY_NOTES);
 }

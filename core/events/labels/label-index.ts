@@ -14,6 +14,8 @@ import type { LabelFilter, Labels } from './labels.ts';
 
 const { stringify: json } = JSON;
 const CHANGED_MAX = 1024;
+/** Writing them all at once would hold the thread for tens of milliseconds. */
+const WRITTEN_AT_ONCE = 128;
 
 /** Where a key is in the order of a label's values. */
 export function positionOf(value: string, key = ''): string {
@@ -39,14 +41,18 @@ export class LabelIndex {
   update(key: string, before: string, after: string): void {
     if (before === after) return;
     this.#changed.set(key, { before: this.#changed.get(key)?.before ?? before, after });
-    if (this.#changed.size > CHANGED_MAX) this.flush();
+    if (this.#changed.size > CHANGED_MAX) this.flush(WRITTEN_AT_ONCE);
   }
 
-  flush(): void {
+  /** @param count  of the keys that have changed first. Default: all */
+  flush(count = Infinity): void {
     if (this.#changed.size === 0) return;
-    for (const [key, { before, after }] of this.#changed)
+    const kept = this.#changed.size - count;
+    for (const [key, { before, after }] of this.#changed) {
+      if (this.#changed.size <= kept) break;
       this.#write(key, JSON.parse(before || '{}'), JSON.parse(after || '{}'));
-    this.#changed.clear();
+      this.#changed.delete(key);
+    }
     this.#counts.flush();
   }
 

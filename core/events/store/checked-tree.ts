@@ -116,7 +116,7 @@ export class CheckedTree {
   readonly #values: StoreCache<string, string>;
   readonly #changedPages = new Map<number, Page>();
   /** Their keys are in changed leaves already, so another `set` only replaces the value here. */
-  #changedValues = new Map<string, string>();
+  readonly #changedValues = new Map<string, string>();
   #records: RecordChanges = new Map();
   #nextId: number;
   /** No save has a record from this id on. */
@@ -179,15 +179,19 @@ export class CheckedTree {
     return true;
   }
 
+  /** Does a part of the work of `takeChanges` ahead. Reads and changes may follow. @returns whether more is left */
+  prepareChanges(bytes: number): boolean {
+    this.#rootSum ??= this.#savePage(this.#rootId, { bytes });
+    return this.#rootSum === null;
+  }
+
   /** From now on, `read` must return these records. */
   takeChanges(mark: string): RecordChanges {
-    this.#rootSum ??= this.#savePage(this.#rootId);
+    this.prepareChanges(Infinity);
     const records = this.#records;
-    records.set(HEAD, formatHead({ mark, root: [this.#rootId, this.#rootSum], nextId: this.#nextId }));
+    records.set(HEAD, formatHead({ mark, root: [this.#rootId, this.#rootSum as number], nextId: this.#nextId }));
     this.#firstUnsavedId = this.#nextId;
     this.#records = new Map();
-    this.#changedValues = new Map();
-    this.#changedPages.clear();
     this.changedBytes = 0;
     return records;
   }
@@ -346,28 +350,34 @@ export class CheckedTree {
     this.changedBytes += ENTRY_BYTES;
   }
 
-  /** Returns the page's checksum. */
-  #savePage(id: number): number {
+  /** Returns the page's checksum, or null if no bytes are left before it is complete. */
+  #savePage(id: number, left: { bytes: number }): number | null {
     const page = this.#changedPages.get(id) as Page;
     const { isLeaf, keys, refs, sums } = page;
     for (let index = sums.indexOf(null); index >= 0; index = sums.indexOf(null, index + 1)) {
-      if (isLeaf) sums[index] = this.#saveValue(page, index);
+      if (left.bytes <= 0) return null;
+      if (isLeaf) sums[index] = this.#saveValue(page, index, left);
       else {
         const child = this.#child(page, index);
-        sums[index] = this.#savePage(refs[index] as number);
+        sums[index] = this.#savePage(refs[index] as number, left);
+        if (sums[index] === null) return null;
         keys[index] = child.keys[0] as string;
       }
     }
     const text = JSON.stringify([isLeaf, keys, refs, sums]);
     this.#records.set(id, text);
     page.bytes = pageBytes(page, text);
+    left.bytes -= page.bytes;
+    this.#changedPages.delete(id);
     this.#pages.set(id, page);
     return checksum(text);
   }
 
-  #saveValue(leaf: Page, index: number): number {
+  #saveValue(leaf: Page, index: number, left: { bytes: number }): number {
     const key = leaf.keys[index] as string;
     const value = this.#changedValues.get(key) as string;
+    this.#changedValues.delete(key);
+    left.bytes -= entryBytes(key, value);
     // A short value is in its page, so it is cached only once somebody reads it.
     if (value.length > INLINE_CHARS || this.#values.get(key) !== undefined) this.#cacheValue(key, value);
     return this.#putValue(leaf, index, value);

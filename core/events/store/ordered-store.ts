@@ -29,6 +29,8 @@ export interface OrderedStore {
    * save, or is found damaged. Reads and sets continue meanwhile, and calls queue. If it rejects, a later save writes its changes too.
    */
   save(mark: string): Promise<void>;
+  /** Encodes about so many bytes of changes ahead, so that `save` does not block for long. @returns whether more are left */
+  prepareSave?(bytes: number): boolean;
   /** Removes from the store's files every byte that was deleted or overwritten before the last call of `save`. It rewrites the store. */
   purge(): Promise<void>;
   /** Empties the store at once, and then deletes its files. It also works on a damaged store. */

@@ -72,6 +72,10 @@ export class DiskStore implements OrderedStore {
     return this.#tree.add(key, value);
   }
 
+  prepareSave(bytes: number): boolean {
+    return this.#tree.prepareChanges(bytes);
+  }
+
   async save(mark: string): Promise<void> {
     const records = this.#tree.takeChanges(mark);
     const save = { records, mark, bytes: bytesOf(records) };

@@ -97,14 +97,14 @@ const LOADS = {
     return await untilDone(app, size);
   },
 
-  /** Steps that each take 16 MB, which no estimate shows, all at the same moment. */
+  /** Steps that each take 8 MB, which no estimate shows, all at the same moment. */
   async hungry(size: number): Promise<Figures> {
     const all = new EventTarget();
     let started = 0;
     const eat = async (): Promise<number> => {
       if (++started === size) all.dispatchEvent(new Event('started'));
       else if (isFirstStart) await new Promise((resolve) => all.addEventListener('started', resolve));
-      return (await sleep(200, new Array(2e6).fill(0.5))).length;
+      return (await sleep(200, new Array(1e6).fill(0.5))).length;
     };
     const work = defineWorkflow({
       name: 'work',

@@ -1,14 +1,16 @@
 /**
  * One pipeline's part of an erase: drops the keys' events from the scheduler, and commits their offsets with tombstones for all that the
- * keys have stored. It repeats this until it finds nothing, because a round is bounded, and a commit that was on its way may add more.
+ * keys have stored. A pass over the store takes many short rounds. It repeats passes until one finds nothing, because a commit that was on
+ * its way may add more.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
-import { ROUND_KEYS_MAX } from '../../../../core/events/erase/erased-records.ts';
+import { ROUND_KEYS_MAX, TombstoneScan } from '../../../../core/events/erase/erased-records.ts';
 import type { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import type { DroppedEvent } from '../../../../core/events/scheduling/scheduler.ts';
 import { deliveryIn, type StoreRecord, type WaitingEvent } from '../../../../core/events/state/record-format.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import type { Commits, RecordsCommit, RecordWriter } from '../commit/commit.ts';
 import type { Executor } from '../executor/executor.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
@@ -29,8 +31,16 @@ interface Erased {
   readonly tombstones: readonly StoreRecord[];
 }
 
+interface Pass {
+  /** Null before its first round. */
+  scan: TombstoneScan | null;
+  hasFound: boolean;
+  /** `intake.loads` at its start. */
+  loads?: number;
+}
+
 interface SinkParts {
-  readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf' | 'loaded'>;
+  readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf' | 'loaded' | 'loads'>;
   readonly runner: Pick<HandlerRunner, 'recall' | 'abort' | 'erase'>;
   readonly executor: Pick<Executor, 'commitResult'>;
   readonly commits: Commits;
@@ -49,12 +59,16 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
     pending -= 1;
     if (!isCommitted) refusals += 1;
   };
+  let pass: Pass = { scan: null, hasFound: false };
   while (!signal.aborted) {
     if (refusals > REFUSALS_MAX) throw new Error(`topic ${intake.store.topic.name} refuses the erase: see the log`);
     await intake.loaded();
     await mirror.whenReady(() => {});
-    const round = mirror.attempt(() => drop(keys, parts));
-    if (round === undefined) continue;
+    const round = mirror.attempt(() => drop(keys, pass, parts));
+    if (round === undefined) {
+      pass.scan = null;
+      continue;
+    }
     const { erased, isBusy } = round;
     for (const part of partsOf(erased, intake.store.topic.own.current?.batchMax ?? Infinity)) {
       pending += 1;
@@ -65,27 +79,37 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
         }),
       );
     }
-    const outcome = isBusy || pending > 0 ? null : await runner.erase?.(keys);
+    pass.hasFound ||= isBusy || pending > 0;
+    const isClean = pass.scan?.isDone === true && !pass.hasFound;
+    if (pass.scan?.isDone) pass = { scan: null, hasFound: false };
+    const outcome = isClean ? await runner.erase?.(keys) : null;
     if (outcome != null) {
       pending += 1;
       executor.commitResult(outcome, onSettled);
     }
-    if (pending === 0 && !isBusy) return;
-    do await nextChange();
+    if (pending === 0 && isClean) return;
+    do await (pending > 0 || isBusy ? nextChange() : takeTurn());
     while (pending > 0 && !signal.aborted);
   }
 }
 
 /** @returns what to commit, by partition, because one that moves fails its whole commit */
-function drop(keys: KeySelection, { intake, runner, onDropped }: SinkParts) {
+function drop(keys: KeySelection, pass: Pass, { intake, runner, onDropped }: SinkParts) {
   const { scheduler, store, feed } = intake;
   const { prefix, listed } = keys;
   const isOwn = (home: number): boolean => intake.partitionOf(home) !== null;
+  // It starts over once the store is rebuilt, or partitions have arrived.
+  const scan = store.mirror.read((records) =>
+    pass.scan?.records === records && pass.loads === intake.loads ? pass.scan : new TombstoneScan(records, keys),
+  );
+  const isFirst = scan !== pass.scan;
+  pass.scan = scan;
+  pass.loads = intake.loads;
   const keysWith = (kind: 'delayed' | 'ranked'): Iterable<string> =>
     prefix === null ? listed : store.mirror.read((records) => records.waitingKeys(kind, prefix, isOwn, ROUND_KEYS_MAX));
-  for (const key of keysWith('delayed')) feed.loadDelayedOf(key, () => true);
-  const tombstones = store.tombstonesOf(keys, isOwn);
-  const backlog = takeBacklog(keysWith('ranked'), feed.backlog);
+  for (const key of isFirst ? keysWith('delayed') : []) feed.loadDelayedOf(key, () => true);
+  const tombstones = store.mirror.read(() => scan.nextRound(isOwn));
+  const backlog = isFirst ? takeBacklog(keysWith('ranked'), feed.backlog) : [];
   const { dropped: held, isBusy } = scheduler.dropKeys(keys);
   const dropped = [...held, ...backlog];
   if (dropped.length > 0) {

@@ -23,11 +23,14 @@ import {
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
 import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
+import { listPages } from '../../shared/list-pages.ts';
 import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../config/pipeline-config.ts';
 import type { PipelineServices } from '../lifecycle/make-pipeline.ts';
@@ -242,10 +245,14 @@ export class Erasure {
   async #findInStores(): Promise<void> {
     const { prefix } = this.#keys;
     if (prefix === null) return;
-    const range = pageRange({ prefix, limit: ERASE_KEYS_MAX });
-    for (const store of this.#sinks.map(({ intake }) => intake.store))
-      for (const key of await store.query(() => store.mirror.read((records) => records.keyNames(range))))
-        this.#found.add(key);
+    for (const store of this.#sinks.map(({ intake }) => intake.store)) {
+      const pageOf = async (page: PageRequest) => {
+        if (page.after !== null) await takeTurn();
+        const entries = await store.query(() => store.mirror.read((records) => records.keyNames(pageRange(page))));
+        return { entries, next: entries[page.limit - 1] ?? null };
+      };
+      for await (const key of listPages(pageOf, { prefix, limit: ERASE_KEYS_MAX })) this.#found.add(key);
+    }
   }
 
   /** Their records stay, and a redrive would bring the keys back. */

@@ -4,21 +4,22 @@
  * Nothing waits for a batch to fill, so a single event is as fast as without this. A batch has the last checkpoint among its
  * events. Events whose sender waits for an answer are not read past. What was read is still handed on after the generator has
  * thrown or was told to stop.
- * Bound: `batchMax` events or `BATCH_BYTES_MAX` gather, plus one yield that did not fit.
+ * Bound: `batchMax` events gather, or what the memory budget allows, plus one yield that did not fit.
  */
 
 import { readYielded, type Yielded } from '../../../../core/events/envelope/yielded.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 
-const BATCH_BYTES_MAX = 16 << 20;
+const USEFUL_BYTES = 16 << 20;
 
 export class ReadAhead {
   readonly #batchMax: number;
   #gathered: { values: unknown[]; checkpoint: unknown; refused: Yielded['refused'] } | null = null;
   /** How many yields have gathered. */
   #yields = 0;
-  #bytes = 0;
+  readonly #memory = threadBudget.workAccount(USEFUL_BYTES);
   /** Events of a yield that waits for the next batch. */
   #heldBack = 0;
   /** Whether the last batch that was handed on is still being stored. */
@@ -47,6 +48,7 @@ export class ReadAhead {
       while (this.#gathered !== null || this.#end === null) {
         const batch = this.#gathered;
         this.#gathered = null;
+        this.#memory.bytes = 0;
         this.#isStoring = batch !== null;
         this.#notify();
         if (batch === null) await this.#change();
@@ -55,6 +57,7 @@ export class ReadAhead {
       if (this.#end.failure !== null) throw this.#end.failure.cause;
     } finally {
       this.#isClosed = true;
+      this.#memory.bytes = 0;
       this.#notify();
     }
   }
@@ -81,12 +84,12 @@ export class ReadAhead {
     if (this.#gathered === null) return true;
     // Yields count too, or a generator that only reports checkpoints would never release the thread.
     const size = Math.max(this.#gathered.values.length + values.length, this.#yields + 1);
-    return refused === null && size <= this.#batchMax && this.#bytes < BATCH_BYTES_MAX;
+    return refused === null && size <= this.#batchMax && this.#memory.room > 0;
   }
 
   #add({ values, refused }: Yielded, checkpoint: unknown): void {
     this.#yields = this.#gathered === null ? 1 : this.#yields + 1;
-    this.#bytes = (this.#gathered === null ? 0 : this.#bytes) + largeBytesOf(values);
+    this.#memory.bytes += largeBytesOf(values);
     this.#gathered ??= { values: [], checkpoint, refused };
     for (const value of values) this.#gathered.values.push(value);
     if (checkpoint !== undefined) this.#gathered.checkpoint = checkpoint;

@@ -6,8 +6,6 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
-import { tombstonesIn } from '../../../../core/events/erase/erased-records.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import { isFiring } from '../../../../core/events/state/key-record.ts';
 import { PACK_CHARS_MAX } from '../../../../core/events/state/packs.ts';
@@ -115,11 +113,6 @@ export class PipelineStore {
   /** The committed notes in a range of names, in order. Expired ones are among them until they are removed. */
   notes(range: KeyRange): Note[] {
     return this.mirror.read((records) => records.notes(range));
-  }
-
-  /** Tombstones for the committed records of these keys, and for one round of their notes. */
-  tombstonesOf(keys: KeySelection, isOwn: (partition: number) => boolean): readonly StoreRecord[] {
-    return this.mirror.read((records) => tombstonesIn(records, keys, isOwn));
   }
 
   /** The stored delayed events of a key that match. */

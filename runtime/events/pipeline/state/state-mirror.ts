@@ -9,6 +9,7 @@
  * step, before the step changes anything: `whenReady` repeats an interrupted step, and `attempt` leaves it to `onLoaded`.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
@@ -33,6 +34,7 @@ import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
@@ -42,7 +44,12 @@ import type { StateTopic } from './state-topic.ts';
 
 const MIB = 1024 * 1024;
 /** A crash repeats this much of the topic. A save costs as much for one change of a page as for many. */
-const SAVE = { everyMs: 5000, usefulBytes: Math.min(72 * MIB, threadBudget.workBytesMax / 2), atShare: 1 / 3 };
+const SAVE = {
+  everyMs: 5000,
+  usefulBytes: Math.min(72 * MIB, threadBudget.workBytesMax / 2),
+  atShare: 1 / 3,
+  pieceBytes: MIB / 2,
+};
 /** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
 const REFRESH_MS = 3_600_000;
 const PROGRESS_MS = 5000;
@@ -222,7 +229,7 @@ export class StateMirror {
     const purge = async (): Promise<void> => {
       if (!this.isOnDisk || !this.isReady) return;
       await this.#write();
-      await this.#store.purge();
+      if (this.isReady) await this.#store.purge();
     };
     do {
       await this.catchUp();
@@ -390,6 +397,8 @@ export class StateMirror {
       this.#move(progressOf(read, found, { last: anchorOf(events.at(-1)), next }));
       if (this.#hasUnsaved(saveAtShare)) await this.#write();
       this.#reportProgress(next / Math.max(1, end));
+      // A port delivers all messages that come meanwhile in one turn, so waiting for the next chunk is no pause.
+      if (this.isOnDisk && next < end) await nextTurn();
     }
     const { anchor, unreadId } = this.#position;
     requireTrust(read, { ...found, isComplete: true, hasLastCommit: unreadId === null });
@@ -465,6 +474,13 @@ export class StateMirror {
   }
 
   async #write(): Promise<void> {
+    // Commits may add changes meanwhile, so the number of pieces is fixed.
+    let pieces = Math.floor(this.#store.unsavedBytes / SAVE.pieceBytes);
+    while (pieces-- > 0 && this.#store.prepareSave?.(SAVE.pieceBytes) === true) {
+      await takeTurn();
+      // A failed read may have interrupted a change, which must not be saved.
+      if (this.#repair !== null) return;
+    }
     this.#records.flush();
     await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts, hasPacks: true } satisfies Saved));
     this.#memory.bytes = this.#store.unsavedBytes;

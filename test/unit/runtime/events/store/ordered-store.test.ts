@@ -33,6 +33,7 @@ function changeAtRandom(store: OrderedStore, model: Model, prng: Prng, count: nu
   for (let step = 0; step < count; step++) {
     const value = prng.pick(PREFIXES) + String(prng.next()).repeat(prng.pick([0, 1, 5, 30]));
     change(store, model, keyOf(prng), prng.chance(0.2) ? null : value);
+    if (step % 23 === 22) store.prepareSave?.((step * 37) % 9000);
   }
 }
 
