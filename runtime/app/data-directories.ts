@@ -44,7 +44,8 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
       const restored = restoreInPlace(place, (manifest) => {
         checkDataDirectory(place);
         noteRestore(place.path, manifest);
-        log('warn', `restoring a backup: ${whatIsUndone(Date.parse(manifest.time))}`);
+        if (manifest.isFinal) log('info', `continuing where the last process stopped cleanly, at ${manifest.time}`);
+        else log('warn', `restoring a backup: ${whatIsUndone(Date.parse(manifest.time))}`);
       });
       if (restored !== null) log('info', restored);
       const onLost = (): void => {

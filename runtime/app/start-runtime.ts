@@ -14,6 +14,7 @@ import { inEmptyContext } from '../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
 import { exposuresOf, trustedClientsOf } from './access/exposure.ts';
 import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
+import type { PrepareOptions } from './backup/continuous/prepare.ts';
 import { projectOf } from './config/build-output.ts';
 import type { Configuration } from './config/configuration.ts';
 import { withoutSettings } from './config/environment.ts';
@@ -126,7 +127,10 @@ export async function openLoaded(
 
 interface RuntimeOpenOptions {
   readonly loaded: LoadedConfig;
-  readonly start: StartOptions & Required<Pick<StartOptions, 'env' | 'cwd'>> & Pick<StartContext, 'onClaim'>;
+  readonly start: StartOptions &
+    Required<Pick<StartOptions, 'env' | 'cwd'>> &
+    Pick<StartContext, 'onClaim'> &
+    Pick<PrepareOptions, 'isStandby'>;
   readonly log: Log;
 }
 
@@ -182,7 +186,8 @@ async function openBackup({ loaded, start, log }: RuntimeOpenOptions): Promise<C
   const { ensemble: config } = loaded.config;
   if (config.backup === null || config.inMemory) return undefined;
   const { prepareBackup } = await import('./backup/continuous/prepare.ts');
-  return await prepareBackup({ config, settings: config.backup, env: start.env, log, signal: start.signal });
+  const { env, signal, isStandby } = start;
+  return await prepareBackup({ config, settings: config.backup, env, log, signal, isStandby });
 }
 
 /** With an external ensemble. Returns immediately; the runtime starts its work once the ensemble can be reached. */

@@ -55,6 +55,8 @@ export interface Manifest {
   readonly topicIds: Readonly<Record<string, unknown>>;
   /** Where offsets continue, if a continuous backup has reserved that for this restore. */
   readonly firstOffset?: number | undefined;
+  /** Whether it is the last moment of a process that stopped cleanly. */
+  readonly isFinal?: boolean | undefined;
 }
 
 /** Null: the folder has no complete backup. @throws DataDirectoryError */
@@ -234,11 +236,20 @@ function readManifestAt(folder: string, name: string): Manifest | null {
 
 function parseManifest(text: string): Manifest | null {
   try {
-    const { version, origin, time, zxid, files, endOffsets = {}, topicIds, firstOffset } = JSON.parse(text);
+    const { version, origin, time, zxid, files, endOffsets = {}, topicIds, firstOffset, isFinal } = JSON.parse(text);
     const isValid = [origin, time, zxid].every((value) => typeof value === 'string') && files.every(isBackupFile);
     const hasEnds = [...Object.values(endOffsets), firstOffset ?? 0].every(Number.isSafeInteger);
     return version === VERSION && isValid && hasEnds
-      ? { origin, time, zxid, files, endOffsets, topicIds: { ...topicIds }, firstOffset }
+      ? {
+          origin,
+          time,
+          zxid,
+          files,
+          endOffsets,
+          topicIds: { ...topicIds },
+          firstOffset,
+          ...(isFinal === true && { isFinal }),
+        }
       : null;
   } catch {
     return null;

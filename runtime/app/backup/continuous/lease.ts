@@ -15,7 +15,7 @@ import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim
 import { type Location, type StoredHead, UnreachableError } from './location.ts';
 import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
 
-/** How long a released lease stays with its directory, so that a standby does not take over in the middle of a restart. */
+/** How long a released lease stays with its directory, so that a spare machine does not take over in the middle of a restart. */
 const RELEASED_MS = 5000;
 const RENEWALS_PER_LEASE = 3;
 
@@ -45,6 +45,8 @@ export interface Head extends Committed {
   readonly validMs: number;
   /** Makes each version differ, because tags are hashes. */
   readonly revision: number;
+  /** The revision of the last clean stop. Not a flag, because earlier releases copy unknown fields into their own heads. */
+  readonly releasedAt?: number;
 }
 
 export interface FoundHead extends Omit<StoredHead, 'body'> {
@@ -87,6 +89,11 @@ export function checkCurrent({ newest, writer }: Committed, claim: Claim, to: st
   const relation = last === undefined && claim.restored === null ? 'is not the source of' : 'is older than';
   const other = "To continue with the backup's data, move the directory away, keep it, and start again";
   throw new SupersededError(`it ${relation} ${backup}. ${keep} to a new location. ${other}`);
+}
+
+/** Whether its holder has stopped cleanly, so that the newest moment has everything. */
+export function isReleased({ revision, releasedAt }: Head): boolean {
+  return releasedAt === revision;
 }
 
 /** Measures how long a lease has gone without renewal. It compares no clocks of different machines. */
@@ -182,9 +189,14 @@ export class Lease {
 
   async release(): Promise<void> {
     if (this.#held === null) return;
-    await this.#writes.run(() => this.#change(() => ({ validMs: Math.min(RELEASED_MS, this.#options.leaseMs) })));
-    this.#held = null;
-    this.save({});
+    const validMs = Math.min(RELEASED_MS, this.#options.leaseMs);
+    // First: a standby may take it at once, so the next start here must ask.
+    await this.#writes.run(async () => {
+      this.save({ heldUntilMs: 0 });
+      await this.#change(({ revision }) => ({ validMs, releasedAt: revision + 1 }));
+      this.#held = null;
+      this.#claim = { ...this.#claim, heldUntilMs: 0 };
+    });
   }
 
   /** The next `save` stores it. */

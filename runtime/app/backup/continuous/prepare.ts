@@ -2,7 +2,7 @@
  * What a start does about its continuous backup, before it opens the data directory.
  *
  *     no data                     waits for the backup and its lease, and restores the newest moment
- *     data, and the lease is its  nothing: a takeover or a restart makes no request
+ *     data, and the lease is its  nothing: a takeover, or a restart after a crash, makes no request
  *     other data                  refuses a directory that is older than the backup. If the backup does not respond, it starts, and
  *                                 the writer checks later
  */
@@ -25,7 +25,7 @@ import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
 import { firstOffsetAfter } from '../last-restore.ts';
 import { CLAIM_FILE, type Claim, isHeld, NO_HISTORY, readClaim } from './claim.ts';
 import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
-import { checkCurrent, type FoundHead, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
+import { checkCurrent, type FoundHead, isReleased, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
 import { type Location, UnreachableError } from './location.ts';
 import { DamagedObjectError, timeOf } from './moments.ts';
 import { openLocation } from './open-location.ts';
@@ -34,6 +34,7 @@ import { type Download, download } from './restore.ts';
 /** How long a start that has its data waits for a response. */
 const CHECK_MS_MAX = 3000;
 const POLL_MS = 2000;
+const STANDBY_POLL_MS = 250;
 const PROGRESS_EVERY_MS = 2000;
 
 export interface PrepareOptions {
@@ -43,6 +44,8 @@ export interface PrepareOptions {
   readonly log: Log;
   /** Ends the waiting and the download. */
   readonly signal: AbortSignal | undefined;
+  /** Whether this process is meant to replace the lease's holder. That can change while it waits. */
+  readonly isStandby?: (() => boolean) | undefined;
 }
 
 /** @throws DataDirectoryError with the cause, DirectoryInUseError, the signal's reason */
@@ -60,6 +63,27 @@ export async function prepareBackup(options: PrepareOptions): Promise<Continuous
 /** For a guest: finds what would fail its takeover, and leaves the lease alone. @throws as `prepareBackup` */
 export async function checkBackup(options: PrepareOptions): Promise<void> {
   await withLocation(options, () => check(options, async () => true));
+}
+
+/** For a standby: whether its start has to wait for another machine. If so, it checks what it can. @throws as `prepareBackup` */
+export async function isLeasedElsewhere(options: PrepareOptions): Promise<boolean> {
+  const {
+    config: { dataDir },
+    settings: { to },
+  } = options;
+  return await withLocation(options, async (location) => {
+    try {
+      const found = await readHead(location);
+      const claim = readClaim(dataDir, to);
+      if (found === null || isReleased(found.head) || new LeaseWatch().waitMs(found, claim) === 0) return false;
+      if (hasData(dataDir)) checkCurrent(found.head, claim, to);
+      await location.checkConditions();
+      return true;
+    } catch (error) {
+      if (error instanceof UnreachableError) return false;
+      throw error;
+    }
+  });
 }
 
 async function withLocation<Result>(
@@ -89,7 +113,7 @@ function hasData(dataDir: string): boolean {
   );
 }
 
-/** Deals with a lease that another directory has. @returns false to look again */
+/** Deals with a lease that another directory has, or that was released. @returns false to look again */
 type OnForeignLease = (location: Location, found: FoundHead, claim: Claim) => Promise<boolean>;
 
 async function check({ config, settings, env, log, signal }: PrepareOptions, onForeign: OnForeignLease): Promise<void> {
@@ -104,7 +128,8 @@ async function check({ config, settings, env, log, signal }: PrepareOptions, onF
       // After the head, because a running owner changes them in the opposite order.
       claim = readClaim(config.dataDir, settings.to);
       checkCurrent(found.head, claim, settings.to);
-      if (found.head.holder === claim.id || (await onForeign(location, found, claim))) return;
+      const isOurs = found.head.holder === claim.id && !isReleased(found.head);
+      if (isOurs || (await onForeign(location, found, claim))) return;
     } catch (error) {
       if (error instanceof SupersededError || error instanceof DirectoryInUseError || signal?.aborted) throw error;
       const isOutage = timeout.aborted || error instanceof UnreachableError;
@@ -117,8 +142,8 @@ async function check({ config, settings, env, log, signal }: PrepareOptions, onF
 }
 
 /** The start takes the lease itself: the writer has not watched it expire, and would take its holder for a successor. */
-function leaseTaker({ config: { dataDir }, settings, log, signal }: PrepareOptions): OnForeignLease {
-  const wait = leaseWaiter(settings.to, { log, signal });
+function leaseTaker({ config: { dataDir }, settings, ...waiting }: PrepareOptions): OnForeignLease {
+  const wait = leaseWaiter(settings.to, waiting);
   return async (location, found, claim) => {
     if (!(await wait(found, claim))) return false;
     const lock = lockDirectory(dataDir, { onLost: () => undefined, now: wallMs });
@@ -127,20 +152,25 @@ function leaseTaker({ config: { dataDir }, settings, log, signal }: PrepareOptio
 }
 
 /** @returns a function that tells whether the lease is free, and otherwise waits a little */
-function leaseWaiter(to: string, { log, signal }: Pick<PrepareOptions, 'log' | 'signal'>) {
+function leaseWaiter(to: string, { log, signal, isStandby }: Pick<PrepareOptions, 'log' | 'signal' | 'isStandby'>) {
   const watch = new LeaseWatch();
   let named = '';
   return async (found: FoundHead, claim: Claim): Promise<boolean> => {
     const waitMs = watch.waitMs(found, claim);
-    if (waitMs === 0) return true;
+    const isEager = isStandby?.() === true;
+    if (waitMs === 0 || (isEager && isReleased(found.head))) return true;
+    const advice =
+      isEager || isReleased(found.head)
+        ? ''
+        : '. If your platform stops it only once this process listens, use app.start({ standby: true })';
     const { host, holder, validMs } = found.head;
     if (named !== holder)
       log(
         'info',
-        `a process on ${host} has the lease of ${to}: waiting until it stops, or is silent for ${validMs / 1000} s`,
+        `a process on ${host} has the lease of ${to}: waiting until it stops, or is silent for ${validMs / 1000} s${advice}`,
       );
     named = holder;
-    await pause(Math.min(waitMs, POLL_MS), undefined, { signal });
+    await pause(Math.min(waitMs, isEager ? STANDBY_POLL_MS : POLL_MS), undefined, { signal });
     return false;
   };
 }
@@ -167,7 +197,8 @@ async function fill(location: Location, options: PrepareOptions): Promise<void> 
         if (found !== null && !(await wait(found, claim))) continue;
         await location.checkConditions();
         const lease = new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs });
-        if (await lease.take(found)) return await restore(location, lease, options);
+        const isFinal = found !== null && isReleased(found.head);
+        if (await lease.take(found)) return await restore({ location, isFinal }, lease, options);
       } catch (error) {
         if (!(error instanceof UnreachableError)) throw error;
         if (told !== error.message)
@@ -181,7 +212,11 @@ async function fill(location: Location, options: PrepareOptions): Promise<void> 
   }
 }
 
-async function restore(location: Location, lease: Lease, { config, settings, log }: PrepareOptions): Promise<void> {
+async function restore(
+  { location, isFinal }: Pick<Download, 'location' | 'isFinal'>,
+  lease: Lease,
+  { config, settings, log }: PrepareOptions,
+): Promise<void> {
   const moment = lease.head?.newest ?? null;
   if (moment === null) return log('info', `${location.name} has no moment yet, so this process starts with no data`);
   log('info', `restoring the moment of ${new Date(timeOf(moment)).toISOString()} from ${location.name}`);
@@ -200,7 +235,7 @@ async function restore(location: Location, lease: Lease, { config, settings, log
   };
   const timer = setInterval(() => lease.renew().catch(() => undefined), maintainEveryMs(settings));
   try {
-    await download({ location, moment, folder: config.dataDir, onProgress, reserve });
+    await download({ location, moment, folder: config.dataDir, onProgress, reserve, isFinal });
   } finally {
     clearInterval(timer);
     // Waits for a renewal that is under way. If the lease was lost meanwhile, the start must not serve.

@@ -11,7 +11,7 @@ import { commitRun, finishRun, type Manifest, PARTIAL_FOLDER, piecePath } from '
 import { forEachAtOnce, type Location } from './location.ts';
 import { type Contents, readMoments, readObject, sizeOfFile, timeOf } from './moments.ts';
 
-export interface Download {
+export interface Download extends Pick<Manifest, 'isFinal'> {
   readonly location: Location;
   readonly moment: string;
   /** It must be locked, and have no data. */
@@ -22,7 +22,14 @@ export interface Download {
 }
 
 /** @throws BackupError, a system error */
-export async function download({ location, moment: name, folder, onProgress, reserve }: Download): Promise<void> {
+export async function download({
+  location,
+  moment: name,
+  folder,
+  onProgress,
+  reserve,
+  isFinal,
+}: Download): Promise<void> {
   const moment = (await readMoments(location, name)).at(-1);
   if (moment === undefined) return;
   await fs.rm(join(folder, PARTIAL_FOLDER), { recursive: true, force: true });
@@ -52,6 +59,7 @@ export async function download({ location, moment: name, folder, onProgress, res
     ...{ origin: moment.origin, time: new Date(timeOf(name)).toISOString(), zxid: moment.zxid },
     files: files.flatMap(({ paths, bytes }) => paths.map((path) => ({ path, bytes, stamp: '', keptBytes: 0 }))),
     ...offsetsOf(moment),
+    isFinal,
     firstOffset: await reserve?.(offsetsOf(moment)),
   });
   for (const _ of finishRun(folder)) await nextTurn();
