@@ -9,7 +9,8 @@ import { agent, chat, chats } from './chat.ts';
 import { document, documents, schedule, schedules, section } from './jobs.ts';
 import { ADMIN_TOKEN, isAdmin, tenantOf } from './stand-ins.ts';
 
-const app = defineApp({ handlers: [chat, agent, document, section, schedule] });
+const remote = { url: process.env.WORKER_URL, password: process.env.WORKER_PASSWORD };
+const app = defineApp({ handlers: [chat, agent, document, section, schedule], remote });
 const page = app.page({ base: '/admin', authorize: isAdmin });
 
 const keyOf = (c: Context) => [tenantOf(c), c.req.param('name'), c.req.param('turn')].filter(Boolean).join('/');

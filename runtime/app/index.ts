@@ -63,7 +63,7 @@ export {
   type TopicEntry,
 } from './config/configuration.ts';
 export { type App, defineApp } from './define-app/define-app.ts';
-export type { AppOptions } from './define-app/definition.ts';
+export type { AppOptions, AppStartOptions } from './define-app/definition.ts';
 export type { EnsembleState } from './ensemble.ts';
 export { type JoinedRuntime, type JoinOptions, joinRuntime, type Role } from './join/join-runtime.ts';
 export type { EntryHead } from './live-config/config-entry.ts';

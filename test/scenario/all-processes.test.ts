@@ -135,10 +135,16 @@ t('a process that does not respond is named, and an erase waits until it has gon
   assert.match((await erasing).left[0]?.detail ?? '', /^process mute has left during the erase/);
 });
 
-t('an erase rejects with the name of a process of an older release', async () => {
+t('an erase and a waiting task name a process of an older release', async () => {
+  await a.pause('chat', { only: 'tasks' });
+  await eventually(async () => (await b.statusOf('chat')).tasks?.isPaused, PATIENCE);
+  await a.request('chat', { type: 'ask', partitionkey: 'ada' });
   const mute = await addSilent();
+  const [task] = await collect(a.tasks('chat', 'ada'));
   const error = await a.erase('ada').catch((thrown) => thrown);
   await mute.close();
+  await a.resume('chat');
+  assert.match(String(task?.doubt), /process mute/);
   assert.match(`${error.code} ${error.message}`, /^ERASE_UNFINISHED .*process mute runs an older/);
 });
 

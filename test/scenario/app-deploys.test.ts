@@ -1,6 +1,6 @@
 /** Versions of an app overlap on an external ensemble, and commands run in their folders. */
 
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/define.ts';
 import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
@@ -33,7 +33,7 @@ t.after.each(async () => {
 t.after(() => directory.remove());
 
 /** A new container of an image. */
-function image(concurrency: number, names: readonly string[]) {
+function image(concurrency: number, names: readonly string[], settings = {}) {
   const cwd = join(directory.path, String(++folders));
   const rc = {
     ensemble: { connect: server.connectString },
@@ -41,7 +41,7 @@ function image(concurrency: number, names: readonly string[]) {
     pipelines: [{ name: 'orders', handler: { concurrency } }],
   };
   mkdirSync(cwd);
-  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(rc));
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify({ ...rc, ...settings }));
   const handlers = names.map((name) =>
     defineHandler({ name, state: true, create: () => ({ handle: () => ({ state: 1 }) }) }),
   );
@@ -103,6 +103,16 @@ t("commands take the app's file, also in a container where it has never started"
   assert.match(await fresh.command('events', 'forget', 'orders', '--yes'), /^1 .*remove it there/);
   assert.match(await fresh.command('events', 'forget', 'mail', '--yes'), /^0 /);
   await next.app.start();
+});
+
+t("an app's file restores its backup on a new machine, and serves its ensemble alone", async () => {
+  const { app, cwd, command } = image(2, ['orders'], { ensemble: { backup: { to: '../backup' } }, propagator: 'log' });
+  await app.start();
+  await app.stop();
+  rmSync(join(cwd, 'data'), { recursive: true });
+  assert.match(await command('restore', 'data'), /^0 /);
+  const ensemble = new ThreadkeeperProcess(['start', '--no-pipelines', '--client-port', '0'], { cwd });
+  await eventually(() => ensemble.stdout.includes('ready')).finally(() => ensemble.signal('SIGTERM'));
 });
 
 t.run();

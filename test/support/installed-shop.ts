@@ -68,7 +68,7 @@ export function makeShop(example = 'shop') {
     place.remove();
   }
 
-  return { project, run, add, pack, install, open, remove };
+  return { project, env, run, add, pack, install, open, remove };
 }
 
 /** Ada mistypes her address, so the receipt for her first order fails. Her second order stays open. */

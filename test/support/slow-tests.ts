@@ -3,6 +3,9 @@
  * 2 s of processor time, or another test that takes over 5 s, unless it is the only one for a main feature.
  */
 export const SLOW: readonly string[] = [
+  'scenario/all-processes',
+  'scenario/app-deploys',
+  'scenario/app-machines',
   'scenario/changed-pipelines',
   'scenario/cli-runs',
   'scenario/client-examples',

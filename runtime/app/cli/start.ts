@@ -7,7 +7,13 @@ import { isStorageError } from '../../ensemble/storage/errors.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../../kit/logger.ts';
-import { type OpenedRuntime, openOn, type ReadyReport, type StartOptions as RuntimeOptions } from '../start-runtime.ts';
+import {
+  loadForStart,
+  type OpenedRuntime,
+  openLoaded,
+  type ReadyReport,
+  type StartOptions as RuntimeOptions,
+} from '../start-runtime.ts';
 import { ExitCode } from './exit-code.ts';
 import type { Ready } from './ready-summary.ts';
 import type { StartOptions } from './start-arguments.ts';
@@ -50,7 +56,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   };
   const standby = threads ?? new StandbyThreads({ count: 0, storage: 'files' });
   try {
-    const opened = await (join ? openAsSuccessor(standby, start, stopped) : openOn(standby, start));
+    const opened = await (join ? openAsSuccessor(standby, start, stopped) : open(standby, start));
     if (opened === null) return ExitCode.ok;
     const { runtime, begun } = opened;
     runtime.onDeleted(() => process.exit(ExitCode.failure));
@@ -74,6 +80,16 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     printFailure(error);
     return exitCodeOf(error);
   }
+}
+
+/** Without pipelines, it also takes the file of an app, whose entries lack their handlers. */
+async function open(threads: StandbyThreads, options: RuntimeOptions): Promise<OpenedRuntime> {
+  const { loaded, start } = await loadForStart(options).catch(async (error: unknown) => {
+    if (options.pipelines !== false) throw error;
+    const { commandOptions } = await import('../define-app/app-config.ts');
+    return await loadForStart(options, (await commandOptions(options.file)).adjust);
+  });
+  return await openLoaded(loaded, threads, start);
 }
 
 /** For `--join`. @returns null if the process was stopped while it waited */

@@ -21,7 +21,7 @@ import { OPERATIONS } from '../operations/table.ts';
 import type { AppPageOptions } from '../page/mounted-page.ts';
 import type { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
-import { type AppHost, type AppOptions, apps, type Definition } from './definition.ts';
+import { type AppHost, type AppOptions, type AppStartOptions, apps, type Definition } from './definition.ts';
 import { requestAfterStart } from './start-wait.ts';
 
 const FRAMEWORK_COMMAND =
@@ -37,7 +37,10 @@ const FRAMEWORK_COMMAND =
 export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?: AppConfiguration } = {}): App {
   // The handlers complete the configuration before it is checked.
   const options = given as AppOptions;
-  const { handlers = [] } = options;
+  const { handlers = [], remote } = options;
+  // A web process must not become a second worker by a slip.
+  if (remote && (typeof remote !== 'object' || 'href' in remote))
+    throw new TypeError('defineApp: expected { url, password } as remote');
   const isHandler = (one: unknown): boolean =>
     isPlugin(one) || typeof one === 'string' || typeof propertiesOf(one).href === 'string';
   if (!Array.isArray(handlers)) throw new TypeError('defineApp: expected a list as handlers');
@@ -74,8 +77,8 @@ export class App extends Operations {
    * During a framework's build, it does nothing.
    * @throws the errors of `joinRuntime`. The next call tries again.
    */
-  async start(): Promise<void> {
-    if (!isBuilding()) await this.#withHost((host) => host.start(this.#definition));
+  async start(options?: AppStartOptions): Promise<void> {
+    if (!isBuilding()) await this.#withHost((host) => host.start(this.#definition, { standby: options?.standby }));
   }
 
   /**
@@ -189,6 +192,9 @@ export class App extends Operations {
 
   async #findHost(): Promise<AppHost> {
     try {
+      // A test must not reach the real worker.
+      if (this.#definition.options.remote?.url && this.#testFolder === undefined)
+        return (await import('./remote-app.ts')).hostOf(this.#definition);
       return await (await import('./shared-app.ts')).hostOf(this.#definition);
     } catch (error) {
       this.#host = null;

@@ -2,7 +2,7 @@
 
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { JoinOptions } from '../join/succession.ts';
-import type { RemoteRuntime } from '../remote/remote-runtime.ts';
+import type { ConnectRuntimeOptions, RemoteRuntime } from '../remote/remote-runtime.ts';
 
 /** The options of `defineApp`: those of `joinRuntime`, and the handlers. */
 export interface AppOptions extends JoinOptions {
@@ -11,8 +11,24 @@ export interface AppOptions extends JoinOptions {
    * pipeline with its name, on its topic or else on a topic of its name. Default: only the pipelines of the rc file.
    */
   readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+  /**
+   * Makes this process a client of a worker: it runs no handlers, reads no configuration and has no data. `url` and `password` are
+   * those of the worker's `ensemble.ui`. With an undefined or empty `url`, it is an ordinary app.
+   */
+  readonly remote?:
+    | ({ readonly url?: string | URL | undefined } & Pick<ConnectRuntimeOptions, 'password' | 'ca'>)
+    | undefined;
   /** Set it to false if the app should listen to no signal. Then call `stop` yourself. Default true. */
   readonly signals?: boolean | undefined;
+}
+
+/** The options of `app.start`. */
+export interface AppStartOptions {
+  /**
+   * Resolves after its checks, even if another machine still has the backup's lease, and takes over as soon as that one stops. Until
+   * then, calls wait within their timeouts. Default false.
+   */
+  readonly standby?: boolean | undefined;
 }
 
 export interface Definition {
@@ -29,7 +45,7 @@ export interface AppHost {
   /** Starts if necessary. Resolves once this definition or a later one applies. */
   runtimeFor(definition: Definition): Promise<RemoteRuntime>;
   /** The same, also after a stop. */
-  start(definition: Definition): Promise<unknown>;
+  start(definition: Definition, options?: AppStartOptions): Promise<unknown>;
   /** Does nothing for a definition that was refused. */
   stop(definition?: Definition): Promise<boolean>;
 }

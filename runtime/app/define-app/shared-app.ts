@@ -30,7 +30,7 @@ import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport } from '../start-runtime.ts';
 import { type AppHandler, adjustFor, readHandler } from './app-config.ts';
-import { type AppHost, apps, type Definition } from './definition.ts';
+import { type AppHost, type AppStartOptions, apps, type Definition } from './definition.ts';
 import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
 import { compareApps, isProduction, missingIn, outlineOf } from './second-app.ts';
@@ -103,6 +103,8 @@ class SharedApp implements AppHost {
   /** The newest definition whose handlers should run. */
   #latest: Definition;
   #membership: Promise<Membership> | null = null;
+  /** Aborted once a start has asked for a standby. */
+  #standby = new AbortController();
   #abandon = new AbortController();
   #offSigterm: (() => void) | null = null;
   /** From a SIGTERM to which the host listens too, until `stop`. */
@@ -145,11 +147,12 @@ class SharedApp implements AppHost {
     return membership.joined;
   }
 
-  async start(definition: Definition): Promise<RemoteRuntime> {
+  async start(definition: Definition, { standby }: AppStartOptions = {}): Promise<RemoteRuntime> {
     const [stopping, stops] = [this.#stopping, this.#stops];
     if (stopping !== null) await stopping.catch(() => {}); // its caller has the error
     // A stop that came meanwhile wins.
     if (this.#stops === stops && stopping !== null) [this.#stopping, this.#lastStopped] = [null, 0];
+    if (standby === true) this.#standby.abort();
     return await this.runtimeFor(definition);
   }
 
@@ -176,6 +179,7 @@ class SharedApp implements AppHost {
   }
 
   #leave(): void {
+    this.#standby = new AbortController();
     this.#membership = null;
     if (this.#shutdown !== null) return;
     this.#offSigterm?.();
@@ -199,8 +203,8 @@ class SharedApp implements AppHost {
         logLateCall(membership);
         void this.#windDown(membership, shutdown);
       }
-      await withAnySignal([signal, this.#abandon.signal], (until) => joined.join(until));
-      if (joined.owned === null) warnIfTest(succession);
+      await withAnySignal([signal, this.#abandon.signal], (until) => joined.join(until, this.#standby.signal));
+      if (joined.owned === null && !succession.isStandby) warnIfTest(succession);
       return membership;
     } catch (error) {
       this.#leave();

@@ -9,13 +9,14 @@ import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../core/hook
 import { messageOf } from '../../../core/kit/errors.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
 import { monotonicMs } from '../../kit/clock.ts';
-import { raceAbort } from '../../kit/race-abort.ts';
+import { raceAbort, untilAborted } from '../../kit/race-abort.ts';
 import { BehaviorSubject, Observable } from '../../kit/rxjs.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
 import { withFormerName } from '../operations/former-names.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { Runtime } from '../runtime.ts';
+import { shouldStandBy } from './standby.ts';
 import { hasPipelines, type Succession } from './succession.ts';
 
 /** The pause after a failed takeover, during which other guests get their turn. */
@@ -40,6 +41,7 @@ export class JoinedRuntime extends RemoteRuntime {
   readonly #role = new BehaviorSubject<Role>('guest');
   readonly #succession: Succession;
   #runtime: Runtime | null = null;
+  #onGuest = (): void => {};
   #isSteppingDown = false;
   #succeeding: Promise<void> = Promise.resolve();
   #stopping: Promise<boolean> | null = null;
@@ -54,10 +56,16 @@ export class JoinedRuntime extends RemoteRuntime {
     succession.onClaim = () => this.#handOver();
   }
 
-  /** @internal Resolves once it is the owner or a guest. A failure stops it. */
-  async join(signal?: AbortSignal): Promise<this> {
+  /**
+   * @internal Resolves once it is the owner or a guest. A failure stops it.
+   * @param standby  is aborted to ask for a standby, which may be after the call
+   */
+  async join(signal?: AbortSignal, standby?: AbortSignal): Promise<this> {
+    const over = new AbortController();
     try {
-      await raceAbort(this.#untilJoined(), signal);
+      const joining = this.#untilJoined();
+      const checking = standby === undefined ? joining : this.#standBy(standby, over.signal).then(() => joining);
+      await raceAbort(Promise.race([joining, checking]), signal).finally(() => over.abort());
       return this;
     } catch (error) {
       await this.stop();
@@ -184,6 +192,11 @@ export class JoinedRuntime extends RemoteRuntime {
     }
   }
 
+  async #standBy(asked: AbortSignal, over: AbortSignal): Promise<void> {
+    await raceAbort(untilAborted(asked), over);
+    if ((await shouldStandBy(this.#succession, over)) && !over.aborted) this.#onGuest();
+  }
+
   #untilJoined(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#succeeding = this.#succeed(resolve).catch(reject);
@@ -194,13 +207,13 @@ export class JoinedRuntime extends RemoteRuntime {
   async #succeed(onJoined: (() => void) | null, firstMs = 0): Promise<void> {
     const { log, dataDir, leaving } = this.#succession;
     let isGuest = onJoined === null;
-    const onGuest = (): void => {
+    this.#onGuest = (): void => {
       isGuest = true;
       onJoined?.();
     };
     for (let [failures, notBeforeMs] = [1, firstMs]; ; failures += 1) {
       try {
-        const opened = await this.#succession.takeOver(onGuest, notBeforeMs);
+        const opened = await this.#succession.takeOver(this.#onGuest, notBeforeMs);
         if (opened === null) return;
         this.#runtime = opened.runtime;
         if (this.#hasReaders !== null) opened.runtime.windDown(this.#hasReaders);

@@ -88,6 +88,8 @@ export class Succession {
   readonly log: Log;
   /** What the next takeover runs. */
   start: Start;
+  /** See standby.ts. */
+  isStandby = false;
   /** Called when this process owns the directory without pipelines, and a guest has some. Without it, the process keeps it. */
   onClaim: (() => void) | undefined;
   readonly #folder: JoinFolder;
@@ -375,7 +377,12 @@ export class Succession {
     try {
       const onClaim = this.#isStandIn ? this.onClaim : undefined;
       // The caller's signal is for the join, which may be long over.
-      const { runtime, begun } = await openLoaded(loaded, threads, { ...start, onClaim, signal: this.leaving });
+      const { runtime, begun } = await openLoaded(loaded, threads, {
+        ...start,
+        onClaim,
+        isStandby: () => this.isStandby,
+        signal: this.leaving,
+      });
       // Calls would otherwise wait for the next owner, and fail without the cause.
       runtime.onDeleted((cause) => this.link.close(messageOf(cause)));
       const accepting = begun.then(async () => {

@@ -247,8 +247,8 @@ export class HttpLink {
     });
   }
 
-  /** Passes a request of `app.page` to the owner, once there is one. It is never repeated. */
-  async forward({ accept, body, ...options }: PageRequest): Promise<http.IncomingMessage> {
+  /** Passes a request of `app.page` to the owner or the worker, once there is one. It is never repeated. */
+  async forward({ accept, body, path, ...options }: PageRequest): Promise<http.IncomingMessage> {
     await this.call(routeOf('hello'), '{}', { signal: options.signal });
     const { url, owner } = this.#options;
     const headers = {
@@ -261,7 +261,7 @@ export class HttpLink {
     // The owner's own hello has not used the socket.
     owner?.restorePath();
     return await new Promise((resolve, reject) => {
-      const connection = { socketPath: owner?.socketPath, agent: this.#agents.streams };
+      const connection = { ...this.#access, path: url.pathname + path.slice(1), agent: this.#agents.streams };
       this.#http
         .request(url, { ...options, ...connection, headers }, resolve)
         .on('error', reject)
@@ -395,15 +395,22 @@ export class HttpLink {
     }
   }
 
+  get #access(): https.RequestOptions {
+    const { password, ca, owner } = this.#options;
+    return {
+      ...(password !== undefined && { auth: `:${password}` }),
+      ...(ca !== undefined && { ca }),
+      socketPath: owner?.socketPath,
+    };
+  }
+
   async #post(call: Call, options: http.RequestOptions): Promise<http.IncomingMessage> {
-    const { url, password, ca, owner } = this.#options;
+    const { url, owner } = this.#options;
     const isRead = READS.has(call.name);
     const expects = this.#expect === (isRead ? 'unknown' : 'answered');
     const request = this.#http.request(new URL(`api/${call.name}`, url), {
       ...options,
-      ...(password === undefined ? {} : { auth: `:${password}` }),
-      ...(ca === undefined ? {} : { ca }),
-      socketPath: owner?.socketPath,
+      ...this.#access,
       method: 'POST',
       headers: {
         'content-type': 'application/json',

@@ -71,12 +71,8 @@ export async function connectRuntime(
   address: string | URL,
   options: ConnectRuntimeOptions = {},
 ): Promise<RemoteRuntime> {
-  const { password, ca, connectTimeoutMs = 30_000, log = createLog('client') } = options;
-  const url = URL.canParse(String(address)) ? new URL(address) : null;
-  if (url === null || !['http:', 'https:'].includes(url.protocol))
-    throw new TypeError("expected the address of a process's web page, such as http://127.0.0.1:8088");
-  if (!url.pathname.endsWith('/')) url.pathname += '/';
-  const link = new HttpLink({ url, password, ca, connectTimeoutMs, warn: (text) => log('warn', text) });
+  const { log = createLog('client') } = options;
+  const link = linkTo(address, { ...options, log });
   try {
     await link.call('runtime.hello', '{}');
   } catch (error) {
@@ -84,6 +80,18 @@ export async function connectRuntime(
     throw error;
   }
   return new RemoteRuntime(link, log);
+}
+
+/** Connects with its first call. @throws TypeError for an invalid address */
+export function linkTo(
+  address: string | URL,
+  { password, ca, connectTimeoutMs = 30_000, log }: ConnectRuntimeOptions & { readonly log: Log },
+): HttpLink {
+  const url = URL.canParse(String(address)) ? new URL(address) : null;
+  if (url === null || !['http:', 'https:'].includes(url.protocol))
+    throw new TypeError("expected the address of a process's web page, such as http://127.0.0.1:8088");
+  if (!url.pathname.endsWith('/')) url.pathname += '/';
+  return new HttpLink({ url, password, ca, connectTimeoutMs, warn: (text) => log('warn', text) });
 }
 
 /**
