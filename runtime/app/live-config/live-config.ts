@@ -255,6 +255,8 @@ export class LiveConfig {
       if (last.entry?.digest === digest) this.#condition = { number: last.entry.number, problem: null };
       if (last.entry?.digest === digest || (last.entry === null && isBare(loaded.config))) return;
       const earlier = isShared ? (await this.#replaced()).find((entry) => entry.digest === digest) : undefined;
+      // Another process has just recorded the same, which `follow` will find.
+      if (earlier !== undefined && earlier.number >= last.next) return;
       if (earlier !== undefined && last.entry !== null) {
         const since = `configuration ${earlier.number}, and ${last.entry.number} was applied since, which runs`;
         log('warn', `${origin} is ${since}: to go back to the file, use config apply`);

@@ -1,46 +1,20 @@
 /** The requests that need the page's history: the dashboard, and the data of the charts. */
 
-import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
-import { outputsOf, sideOutputsOf } from '../../../core/events/plan/config-shape.ts';
 import { optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
-import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
-import type { PipelineStatus, TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
-import { callMsOf } from '../processes/combined-flows.ts';
-import { outlineOf, type PipelineOutline } from '../requests/process-requests.ts';
 import type { Runtime, RuntimeStatus } from '../runtime.ts';
 import type { FlowSeries } from './flow-history.ts';
 import type { FlowSampler } from './flow-sampler.ts';
-import {
-  type Finding,
-  findingsOfLetters,
-  findingsOfPipeline,
-  findingsOfProcess,
-  RECENT_SAMPLES,
-  type TopicFacts,
-  warn,
-} from './health.ts';
+import { type Finding, findingsOfLetters, findingsOfProcess, warn } from './health.ts';
+import { ownCards, type PipelineCard } from './pipeline-cards.ts';
 import { mergeCards } from './shared-cards.ts';
 
-const LETTERS_WITHIN_MS = 3000;
+export type { PipelineCard };
 
-export interface PipelineCard extends PipelineStatus {
-  readonly outline: PipelineOutline;
-  /** The topics that its configuration names as outputs, and those that it has emitted to since the start. */
-  readonly outputs: readonly string[];
-  readonly hasState: boolean;
-  /** The time per call, also of tasks and steps. */
-  readonly callMs: number | null;
-  /** Null: unknown, or it has neither a handler nor operators. */
-  readonly lag: number | null;
-  /** Events handled per second in the last ten seconds; null: there is no sample. */
-  readonly rate: number | null;
-  /** Dead letters that were neither redriven nor discarded, up to 1,000. */
-  readonly letters: number;
-  readonly findings: readonly Finding[];
-}
+const LETTERS_WITHIN_MS = 3000;
 
 export interface Dashboard {
   readonly timeMs: number;
@@ -96,29 +70,6 @@ async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboa
   };
 }
 
-/** For the partitions of this process, without dead letters. */
-export async function ownCards(
-  host: Runtime,
-  sampler: FlowSampler,
-  asking?: Promise<TopicFacts>,
-): Promise<readonly PipelineCard[]> {
-  sampler.start(host);
-  const lags = await sampler.lags(host);
-  const status = (await asking) ?? { pipelines: host.pipelines.status() };
-  return status.pipelines.pipelines.flatMap((flow) => {
-    const config = host.pipelines.config.pipelines.find(({ name }) => name === flow.name);
-    if (config === undefined) return []; // a reload adds or removes it
-    const recent = sampler.history.series(flow.name, monotonicMs(), RECENT_SAMPLES);
-    return cardOf(host, {
-      flow: { ...flow, work: sampler.workOf(flow) },
-      config,
-      recent,
-      lag: lags.get(flow.name) ?? null,
-      status,
-    });
-  });
-}
-
 async function withLetters({ pipelines, allProcesses }: Runtime, card: PipelineCard): Promise<PipelineCard> {
   const letters =
     allProcesses === null
@@ -129,32 +80,4 @@ async function withLetters({ pipelines, allProcesses }: Runtime, card: PipelineC
       ? [warn('Dead letters unknown', 'their topic could not be read in time')]
       : findingsOfLetters(letters);
   return { ...card, letters: letters?.length ?? 0, findings: [...card.findings, ...found] };
-}
-
-interface CardParts {
-  readonly flow: PipelineStatus;
-  readonly config: PipelineConfig;
-  readonly recent: FlowSeries;
-  readonly lag: number | null;
-  readonly status: TopicFacts;
-}
-
-function cardOf({ pipelines }: Runtime, { flow, config, recent, lag, status }: CardParts): PipelineCard {
-  const { name } = flow;
-  const [retry] = flow.retrying === 0 ? [] : pipelines.unfinished(name, { kind: 'retrying', limit: 1 });
-  const configured = [...outputsOf(config), ...sideOutputsOf(config), config.handling.deadLetter ?? []].flat();
-  const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.emittedTo(name)]);
-  outputs.delete(stateTopicOf(config.storedName));
-  const rates = recent.handled.slice(-2).filter((rate) => rate !== null);
-  return {
-    ...flow,
-    outline: outlineOf(config),
-    outputs: [...outputs].sort(),
-    hasState: pipelines.hasState(name),
-    lag,
-    callMs: callMsOf(flow),
-    rate: rates.length === 0 ? null : rates.reduce((sum, rate) => sum + rate) / rates.length,
-    letters: 0,
-    findings: findingsOfPipeline({ ...flow, failure: retry?.failure ?? null, recent }, status),
-  };
 }

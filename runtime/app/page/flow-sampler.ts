@@ -12,7 +12,7 @@ import type { PipelineStatus } from '../../events/pipeline/status/pipeline-statu
 import type { ReadBudget } from '../../events/topics/event-count.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
-import type { Runtime } from '../runtime.ts';
+import type { PipelinesHost } from '../pipelines-host.ts';
 import { FlowHistory, SAMPLE_MS } from './flow-history.ts';
 
 const LAG_WITHIN_MS = 1500;
@@ -38,13 +38,13 @@ export class FlowSampler {
   }
 
   /** Idempotent. */
-  start(host: Runtime): void {
+  start(host: PipelinesHost): void {
     this.#running ??= this.#run(host).catch((error: unknown) =>
       this.#log('warn', `page: the charts get no more data: ${messageOf(error)}`),
     );
   }
 
-  async #run(host: Runtime): Promise<void> {
+  async #run(host: PipelinesHost): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       await this.lags(host);
@@ -59,7 +59,7 @@ export class FlowSampler {
   }
 
   /** The events that each pipeline with a handler or operators has not finished. A pipeline is missing if that is unknown. */
-  async lags(host: Runtime): Promise<ReadonlyMap<string, number>> {
+  async lags(host: PipelinesHost): Promise<ReadonlyMap<string, number>> {
     const lags = new Map<string, number>();
     const gaps = new Map<string, number>();
     const budget = { bytes: COUNT_BYTES };
@@ -89,7 +89,7 @@ export class FlowSampler {
 }
 
 /** Null while they start, which a full disk or an external ensemble can delay. */
-function pipelinesOf(host: Runtime): Runtime['pipelines'] | null {
+function pipelinesOf(host: PipelinesHost): PipelinesHost['pipelines'] | null {
   try {
     return host.pipelines;
   } catch {
@@ -99,7 +99,7 @@ function pipelinesOf(host: Runtime): Runtime['pipelines'] | null {
 
 /** Null also if the pipeline or its topic is removed meanwhile. */
 async function lagOf(
-  host: Runtime,
+  host: PipelinesHost,
   { name, topic }: { readonly name: string; readonly topic: string },
   budget: ReadBudget,
 ): Promise<Lag | null> {

@@ -6,7 +6,7 @@ import type { Stall } from '../../../core/events/scheduling/stall.ts';
 import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
 import { callMsOf, describeHeld } from '../processes/combined-flows.ts';
-import type { RuntimeStatus } from '../runtime.ts';
+import type { RuntimeStatus } from '../runtime-status.ts';
 import type { FlowSeries } from './flow-history.ts';
 
 export interface Finding {

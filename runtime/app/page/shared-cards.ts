@@ -1,8 +1,8 @@
 /** Merges what several processes show of the same pipelines. Each has judged its own partitions (health.ts). */
 
 import { sumCounts } from '../processes/combined-flows.ts';
-import type { PipelineCard } from './dashboard.ts';
 import { type Finding, worstFirst } from './health.ts';
+import type { PipelineCard } from './pipeline-cards.ts';
 
 export interface ProcessCards {
   readonly process: string;

@@ -1,6 +1,6 @@
 /**
  * Lets one process speak for all that share its pipelines, because a load balancer picks any of them. State needs nothing here: each
- * process mirrors it. What only the owner of a partition knows or can do is a call in `#responses`.
+ * process mirrors it. What only the owner of a partition knows or can do is a call in `responsesOf`.
  */
 
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../core/events/erase/erase-plan.ts';
@@ -13,9 +13,9 @@ import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-
 import { seamsWith } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
-import { ownCards } from '../page/dashboard.ts';
 import { FlowSampler } from '../page/flow-sampler.ts';
-import type { Runtime } from '../runtime.ts';
+import { ownCards } from '../page/pipeline-cards.ts';
+import type { PipelinesHost } from '../pipelines-host.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
 import { type ProcessStatus, reportOf } from './process-reports.ts';
 import { SharedErase } from './shared-erase.ts';
@@ -31,10 +31,10 @@ type Responses = ReturnType<typeof responsesOf>;
 type ValueOf<Name extends keyof Responses> = Awaited<ReturnType<Responses[Name]>>;
 
 /** A process of another release may call these, so add parameters and never change them. */
-function responsesOf(host: Runtime, sampler: FlowSampler) {
+function responsesOf(host: PipelinesHost, sampler: FlowSampler, measureWork: () => Promise<void>) {
   return {
     async report(_: null) {
-      await host.allProcesses?.measureWork();
+      await measureWork();
       return await reportOf(host.pipelines, host.liveConfig);
     },
     cards: (_: null) => ownCards(host, sampler),
@@ -65,12 +65,12 @@ interface AllProcessesOptions {
 export class AllProcesses {
   readonly letters: SharedLetters;
   readonly #closing = sharedAbort();
-  readonly #host: Runtime;
+  readonly #host: PipelinesHost;
   readonly #calls: () => ProcessCalls;
   readonly #erase: SharedErase;
   readonly #responses: ReadonlyMap<string, (params: never, signal: AbortSignal) => unknown>;
 
-  constructor(host: Runtime, { calls, znodes, log }: AllProcessesOptions) {
+  constructor(host: PipelinesHost, { calls, znodes, log }: AllProcessesOptions) {
     const { signal } = this.#closing;
     const sampler = new FlowSampler(log);
     signal.addEventListener('abort', () => sampler.close(), { once: true });
@@ -81,7 +81,9 @@ export class AllProcesses {
     this.#host = host;
     this.#calls = calls;
     this.#erase = new SharedErase(host, { calls, log });
-    this.#responses = new Map(Object.entries({ ...responsesOf(host, sampler), ...this.#erase.responses }));
+    this.#responses = new Map(
+      Object.entries({ ...responsesOf(host, sampler, () => this.measureWork()), ...this.#erase.responses }),
+    );
   }
 
   async close(): Promise<void> {

@@ -25,7 +25,7 @@ import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { raceAbort, untilAborted } from '../../kit/race-abort.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
-import type { Runtime } from '../runtime.ts';
+import type { PipelinesHost } from '../pipelines-host.ts';
 import { MESSAGE_BYTES_MAX, type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
 import type { ProcessFacts } from './process-facts.ts';
 
@@ -60,11 +60,11 @@ export class SharedErase {
     forget: (round: Round, signal: AbortSignal) => this.#forget(round, signal),
     finish: async ({ id }: Pick<Round, 'id'>): Promise<Part> => (await this.#unfinished.get(id)?.()) ?? null,
   };
-  readonly #host: Runtime;
+  readonly #host: PipelinesHost;
   readonly #parts: EraseParts;
   readonly #unfinished = new Map<string, () => Promise<Part>>();
 
-  constructor(host: Runtime, parts: EraseParts) {
+  constructor(host: PipelinesHost, parts: EraseParts) {
     this.#host = host;
     this.#parts = parts;
   }

@@ -15,7 +15,7 @@ import { DEAD_LETTERS_MAX } from '../../events/pipeline/dead-letters/dead-letter
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { BROKERS_PATH, brokerGroupsPath } from '../../events/topics/groups/broker-member.ts';
 import { endOf, readBetween } from '../observers/external-reads.ts';
-import type { Runtime } from '../runtime.ts';
+import type { PipelinesHost } from '../pipelines-host.ts';
 
 interface Found {
   readonly partition: number;
@@ -34,11 +34,11 @@ interface Reading {
 }
 
 export class SharedLetters {
-  readonly #host: Runtime;
+  readonly #host: PipelinesHost;
   readonly #znodes: EventZnodes;
   readonly #readings = new Map<string, Reading>();
 
-  constructor(host: Runtime, znodes: EventZnodes) {
+  constructor(host: PipelinesHost, znodes: EventZnodes) {
     this.#host = host;
     this.#znodes = znodes;
   }

@@ -11,6 +11,7 @@ import type { PipelineConfig } from '../../events/pipeline/config/pipeline-confi
 import { wallMs } from '../../kit/clock.ts';
 import { type RecentLine, recentLines } from '../../kit/logger.ts';
 import type { ReplicaConnections } from '../ensemble.ts';
+import { outlineOf, type PipelineOutline } from '../page/pipeline-cards.ts';
 import type { Runtime, RuntimeStatus } from '../runtime.ts';
 import { plain } from './operation-requests.ts';
 
@@ -19,16 +20,6 @@ const EVERY_MS_MAX = 60_000;
 const CONNECTIONS_MAX = 1000;
 /** How many coming times of a schedule are listed. */
 const DUE_MAX = 5;
-
-/** The plugins of a pipeline's steps, for the graph. */
-export interface PipelineOutline {
-  readonly name: string;
-  readonly topic: string;
-  readonly generator: string | null;
-  readonly operators: readonly string[];
-  readonly handler: string | null;
-  readonly to: string | null;
-}
 
 export interface Overview extends RuntimeStatus {
   readonly timeMs: number;
@@ -94,17 +85,6 @@ async function overviewOf(host: Runtime): Promise<Overview> {
     lags: Object.fromEntries(lags),
     outlines: pipelines.map(outlineOf),
     log: recentLines(),
-  };
-}
-
-export function outlineOf({ name, topic, generator, operators, handler, to }: PipelineConfig): PipelineOutline {
-  return {
-    name,
-    topic,
-    generator: generator?.use ?? null,
-    operators: operators.map(({ use }) => use),
-    handler: handler?.use ?? null,
-    to,
   };
 }
 
