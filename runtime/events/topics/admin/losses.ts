@@ -5,6 +5,7 @@
  * partition is certain. Any other key may have had a later record, and keys that only lost batches had cannot be named.
  */
 
+import { isPositionEvent } from '../../../../core/events/groups/position-note.ts';
 import type { Loss } from '../../../../core/events/records/loss.ts';
 import { OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
 import { readEvents } from '../batches.ts';
@@ -79,7 +80,9 @@ async function survey(partition: Partition, signal: AbortSignal) {
     }
     const events = readEvents(reply, { topic, partition: index, from, onProblem: () => undefined });
     for (const logged of { [Symbol.iterator]: () => events }) {
-      const { time: written = null, partitionkey: key, data, data_base64: bytes } = logged.event();
+      const event = logged.event();
+      if (isPositionEvent(event)) continue;
+      const { time: written = null, partitionkey: key, data, data_base64: bytes } = event;
       time = written;
       for (; timed < losses.length; timed++) Object.assign(losses[timed] ?? {}, { before: time });
       if (key === undefined || !partition.isCompacted) continue;

@@ -15,18 +15,17 @@ import { keepSettings } from './topic-znodes.ts';
 
 /** Call it before any topic is opened. @param directory  of the topics */
 export async function findLostTopics(znodes: EventZnodes, directory: string, log: PluginLog): Promise<void> {
-  const own = new Set(await znodes.children(OWN_TOPICS_PATH));
   const find = async (topic: string): Promise<void> => {
     const folder = `${directory}/${topic}`;
     const numbers = files.list(folder).filter((name) => /^\d+$/.test(name));
     if (numbers.length === 0) return;
     const partitions = Math.max(...numbers.map(Number)) + 1;
-    if (await restore(znodes, { topic, folder, partitions }))
-      log.warn(
-        `the ensemble has lost writes, so topic ${topic} is taken from its files, with ${partitions} partitions. Check its settings`,
-      );
+    if (!(await restore(znodes, { topic, folder, partitions }))) return;
+    log.warn(
+      `the ensemble has lost writes, so topic ${topic} is taken from its files, with ${partitions} partitions. Check its settings`,
+    );
     const isOwn = topic.endsWith(stateTopicOf('')) || topic.endsWith(deadLetterTopicOf(''));
-    if (isOwn && !own.has(topic)) await znodes.ensure(`${OWN_TOPICS_PATH}/${topic}`);
+    if (isOwn) await znodes.ensure(`${OWN_TOPICS_PATH}/${topic}`);
   };
   const topics = files.list(directory).filter((name) => /^[\w-][\w.-]*$/.test(name));
   // A stray file is no topic, and a topic that cannot be read says so when it is opened.

@@ -16,7 +16,7 @@ import {
   standingOf,
 } from '../../../../core/events/groups/position-note.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { groupPath, notedPath } from '../../../../core/events/topics/names.ts';
+import { groupPath, notedPath, OWN_TOPICS_PATH } from '../../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { scanPartition } from '../consume/topic-scan.ts';
@@ -168,7 +168,7 @@ export class PositionNotes {
   }
 
   async #recover(): Promise<void> {
-    const { offsets, seams, group, topic } = this.#options;
+    const { offsets, znodes, seams, group, topic } = this.#options;
     const state = await this.#findState();
     if (state === null) return;
     await state.until(() => state.servedBy !== null || state.stoppedFor !== null);
@@ -192,6 +192,8 @@ export class PositionNotes {
         `the ensemble has lost writes, so pipeline ${group} takes offset ${note.offset} of ${topic}/${partition} from its state. Check the disk, your own znodes and the checkpoints of generators`,
       );
     }
+    // Without this znode, the pipeline would not look for its state.
+    if (this.#unsaved.size > 0) await znodes.ensure(`${OWN_TOPICS_PATH}/${this.stateTopic}`);
     await this.save();
     if (unnamed === 0) await this.#mark();
     this.#sweptAt = this.notesFrom;
