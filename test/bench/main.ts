@@ -12,6 +12,7 @@ import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
+import { processesBench } from './processes-bench.ts';
 import { profileBench } from './profile-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
@@ -35,6 +36,7 @@ const BENCHES = {
   streams: streamsBench,
   entries: entriesBench,
   steps: stepsBench,
+  processes: processesBench,
   tenants: tenantsBench,
   erase: eraseBench,
   events: eventsBench,

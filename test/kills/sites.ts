@@ -216,8 +216,7 @@ export async function overKafka(directory: string, { configAt, names }: Program)
   const kill = async ({ kind, draw }: PlannedKill<Mishap>): Promise<void> => {
     const name = names[Math.floor(draw * names.length)] ?? '';
     await startAll();
-    // The documented way: one process has all partitions while keys with pending timers move. The others return at the next kill.
-    if (kind === 'grow') return stopAll().then(() => grow(kafka.address).then(() => start(name)));
+    if (kind === 'grow') return grow(kafka.address);
     if (kind === 'reload') return reload(directory, running.get(name));
     if (kind === 'deleteStore') return whileStopped(name, deleteStores);
     if (kind === 'flipBits') return whileStopped(name, (folder) => flipBitsInStores(folder, draw));

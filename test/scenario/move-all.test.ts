@@ -500,4 +500,26 @@ t('a topic that has gone to Kafka without a move stays open here, and writes to 
   await eventually(() => lines.some((line) => /a client writes to topic orders in the event log/.test(line)));
 });
 
+t('a move says how many processes it can feed, grows on request, and events grow follows the topic', async () => {
+  const partitionsIn = async (runtime: Runtime) =>
+    (await runtime.topics()).find(({ topic }) => topic === 'orders')?.partitions.length;
+  const grow = (topic: string, partitions: number) => events('grow', topic, '--partitions', String(partitions));
+  flow = { ...flow, strict: false };
+  await restart('log');
+  await count('ada', 1);
+  assert.match(
+    await moveAll('kafka', '--partitions', '4'),
+    /orders has 4 partitions, so it can feed up to 4 processes.*events grow orders/,
+  );
+  assert.match(await grow('orders', 6), /^1 .*has moved to kafka:/);
+  await restart('kafka');
+  await count('ada', 2);
+  assert.match(await grow('orders', 3), /^1 .*can only grow/);
+  assert.match(await grow('counter.state', 2), /^1 .*one partition/);
+  assert.match(await grow('orders', 6), /^0 topic orders has 6 partitions/);
+  assert.equal([await partitionsIn(app), await partitionsIn(cluster)], [4, 6]);
+  for (const key of 'abcdefgh') await count(key, 1);
+  await count('ada', 3);
+});
+
 t.run();

@@ -11,6 +11,7 @@ import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
 import { framesSoak } from './frames-soak.ts';
 import { gapsSoak } from './gaps-soak.ts';
+import { growingSoak } from './growing-soak.ts';
 import { keyedStateSoak } from './keyed-state-soak.ts';
 import { idleSoak, interopSoak, memorySoak, seedsSoak } from './longer-tests.ts';
 import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
@@ -45,6 +46,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   workflows: (options) => workflowsSoak('log', options),
   'workflows-kafka': (options) => workflowsSoak('kafka', options),
   cluster: clusterSoak,
+  growing: growingSoak,
   year: yearSoak,
 };
 

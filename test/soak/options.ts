@@ -26,6 +26,8 @@ export interface SoakOptions {
 
 export class UsageError extends Error {}
 
+const RUNS: Readonly<Record<string, number>> = { 'fan-out': 5000, growing: 2000, year: 100 };
+
 export const HELP = `npm run soak -- <name> [options]
 
   seeds          every test that plays seeds (simulated ensembles under faults, pipelines that crash, random trees, kills of
@@ -109,6 +111,10 @@ export const HELP = `npm run soak -- <name> [options]
     --runs N           how many runs each day, and as many jobs (100)
     --months N         how long; below 4 there is no burst (12)
 
+  growing        three processes on Apache Kafka and ZooKeeper, through growth from 1 to 4 to 12 partitions, rolling deploys, kills and
+                 an erase: each run must count its events once and in order, and only a kill may repeat a step
+    --runs N           how many (2000)
+
   fan-out        one run calls its children, 10 at a time, through a kill and two deploys that change its code
     --runs N           how many children (5000)
 
@@ -144,7 +150,7 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     seconds: count('seconds', values.seconds, name === 'busy' || name === 'backup' ? 300 : 60),
     commits: count('commits', values.commits, 100_000),
     events: count('events', values.events, name.startsWith('tasks') ? 10_000 : 1_000_000),
-    runs: count('runs', values.runs, name === 'fan-out' ? 5000 : name === 'year' ? 100 : 10_000),
+    runs: count('runs', values.runs, RUNS[name] ?? 10_000),
     months: count('months', values.months, 12),
     clockJumps: values['clock-jumps'] ?? false,
     fewDescriptors: values['few-descriptors'] ?? false,
