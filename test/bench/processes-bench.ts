@@ -7,12 +7,12 @@ import type { BenchOptions } from './options.ts';
 import { recordSection } from './record.ts';
 import { markdownTable, showNumber } from './spread.ts';
 
-const [PARTITIONS, CONCURRENCY, STEPS, STEP_MS] = [12, 20, 2, 250];
+const [PARTITIONS, CONCURRENCY, STEPS, STEP_MS] = [12, 20, 2, 500];
 const PATIENCE = { withinMs: 120_000, everyMs: 100 };
 
 export async function processesBench({ directory, isQuick, record }: BenchOptions): Promise<void> {
   const taken = conditions(directory);
-  const runsEach = isQuick ? 80 : 600;
+  const runsEach = isQuick ? 40 : 400;
   const rates: number[] = [];
   const options = { partitions: PARTITIONS, handler: { concurrency: CONCURRENCY } };
   await GrowingFleet.use({ ...options, servers: 'apache' }, async (fleet) => {

@@ -72,4 +72,5 @@ export const SLOW: readonly string[] = [
   'unit/runtime/events/pipeline/reload/reload',
   'unit/runtime/events/pipeline/sink/work',
   'unit/runtime/events/store/ordered-store',
+  'simulation/shared-pipeline',
 ];

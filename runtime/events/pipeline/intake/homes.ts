@@ -189,13 +189,13 @@ export class Homes {
     const { seams, onStray } = this.#options;
     const emptying = this.#emptying;
     const partitions = emptying?.partitions ?? this.#partitions ?? 1;
+    // In wall time, like `notbefore`.
+    const nowMs = seams.clock.now();
     const events = deliveries.map((delivery) => {
       const { partition: from, assignment = 0, event } = delivery;
       const [home, notBeforeMs] = [homeOf(delivery, partitions), timesOf(event).notBeforeMs ?? 0];
       const dueMs =
-        notBeforeMs > seams.clock.now()
-          ? notBeforeMs
-          : forwardedDueMs(partitions, home === from ? 'home' : 'elsewhere');
+        notBeforeMs > nowMs ? notBeforeMs : forwardedDueMs(partitions, home === from ? 'home' : 'elsewhere');
       return {
         from,
         assignment,

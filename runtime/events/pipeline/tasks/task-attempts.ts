@@ -129,7 +129,9 @@ export class TaskAttempts {
   waitsForOldCall(task: StoredTask): boolean {
     const { lingering, queue, seams } = this.#options;
     if (!lingering.has(task)) return false;
-    const dueMs = Math.ceil(seams.clock.now() + LINGER_LOOK_MS);
+    // In wall time, because it is stored.
+    const nowMs = seams.clock.now();
+    const dueMs = Math.ceil(nowMs + LINGER_LOOK_MS);
     const failure = 'its call ignores its signal, and still runs in the process that had its partition';
     this.#update(task, { ...INTERRUPTED, dueMs, lingersMs: dueMs, failure });
     queue.onChanged(task.key);
