@@ -32,7 +32,10 @@ function appOf(name: string, brokers: string): App {
     state: true,
     tasks: true,
     create: () => ({
-      handle: ({ type, redriveof }) => {
+      handle: ({ type, redriveof, data }) => {
+        const hops = Number(data) + 1;
+        if (type === 'hop')
+          return { state: 1, events: [{ topic: 'chat', event: { type, partitionkey: `hop/${hops}`, data: hops } }] };
         if (type === 'bad' && redriveof === undefined) throw new NonRetryableError('no');
         if (type === 'busy') throw new RetryLaterError('busy', 3_600_000);
         return { state: 1, reply: name, ...(type === 'ask' && { tasks: { answer: {} } }) };
@@ -113,6 +116,18 @@ t('each shows the running tasks of both, and an erase ends them and leaves the k
   );
   assert.is((await statesOf(b, 'who')).length, 12);
   await eventually(() => running.size === 0, PATIENCE);
+});
+
+t('keys that keep creating each other across the processes do not outlast an erase', async () => {
+  await a.publish(
+    'chat',
+    [0, 1, 2].map((n) => ({ type: 'hop', partitionkey: 'hop/first', data: 1e6 * n })),
+  );
+  await eventually(async () => (await statesOf(a, 'hop')).length > 10, PATIENCE);
+  await b.erase({ prefix: 'hop/' });
+  // These come after the unread events of every partition.
+  await send('who');
+  assert.equal(await statesOf(a, 'hop'), []);
 });
 
 t('erases that begin in both at once both finish, also with more keys than a znode takes', async () => {

@@ -84,6 +84,10 @@ t('each version keeps its own settings, without an error, through a new handler 
   assert.equal(await leftBehind(), [1, 1]);
   assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^0 /);
   assert.equal(await leftBehind(), [undefined, undefined]);
+
+  // The newer image returns, and its handler is protected again.
+  await sendMail(image(3, ['orders', 'mail']).app);
+  assert.match(await image(4, ['orders']).app.start().then(String, String), /events forget mail/);
 });
 
 t('what you apply holds for processes of the same image that start later', async () => {

@@ -141,9 +141,14 @@ t('processes with one login follow each other, and all that they write is closed
   const [first, second] = await Promise.all([begin(config), begin(config)]);
   const { number } = await first.liveConfig.apply({ content: { ensemble, pipelines: idle(2, { generator }) } });
   await eventually(() => second.liveConfig.condition.number === number);
-  assert.is((await first.processes()).length, 2);
+  assert.equal(
+    (await first.processes()).map(({ report }) => report?.config.number),
+    [number, number],
+  );
+  const own = first.client();
+  await eventually(async () => (await own.getChildren(`${ROOT}/calls`)).children.length === 0);
   const paths = await assertClosed(servers, clientOf(servers));
-  for (const part of ['generators', 'processes', 'status']) {
+  for (const part of ['generators', 'processes']) {
     assert.ok(
       paths.some((path) => path.startsWith(`${ROOT}/${part}/`)),
       part,

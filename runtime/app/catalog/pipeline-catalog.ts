@@ -92,11 +92,9 @@ export class PipelineCatalog implements CatalogAccess {
     if (occasion === 'start' && (await this.#isExempt())) return ADMITTED;
     const wanted = wantedBy(config);
     const compare = () => this.#compare(wanted, config);
-    if (occasion === 'start' && (await this.#hasRunBefore())) {
-      // A machine that returns with an old file follows the others a moment later. A rolled-back app must start, and does not follow.
-      if (this.#options.isApp) this.#report((await compare()).mismatches);
-      return ADMITTED;
-    }
+    const isEarlier = occasion === 'start' && (await this.#hasRunBefore());
+    // A machine that returns with an old file follows the others a moment later. A rolled-back app does not follow, and must start.
+    if (isEarlier && !this.#options.isApp) return ADMITTED;
     const first = await compare();
     const { problems, mismatches } = first;
     const record = async (): Promise<void> => {
@@ -105,7 +103,7 @@ export class PipelineCatalog implements CatalogAccess {
       this.#config = config;
       this.#report(compared.mismatches);
     };
-    const [refused, warned] = config.strict ? [mismatches, []] : [[], mismatches];
+    const [refused, warned] = config.strict && !isEarlier ? [mismatches, []] : [[], mismatches];
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), record };
   }
 
