@@ -7,7 +7,7 @@
  *     fair     waiting tasks of two tenants, one of them urgent
  *     jobs     the same with a backlog of events
  *
- * The directory of commit b166a2b (format 8) has only `jobs`.
+ * The directory of commit b166a2b (format 8) has only `jobs`, and that of e7421394 (format 9) only `orders`.
  */
 
 import { readFileSync, rmSync } from 'node:fs';
@@ -23,7 +23,7 @@ import { unpackFixture } from '../support/unpack-fixture.ts';
 import { chatOf, jobsOf, ordersOf } from './upgraded-handlers.ts';
 
 const t = suite('faults/runs and tasks upgrade', { timeoutMs: 120_000 });
-const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293, 8: 1798484552312 };
+const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293, 8: 1798484552312, '9-runs': 1798544793550 };
 const PATIENCE = { withinMs: 30_000 };
 const FAIR = { limits: { perTenant: {} }, priorities: true };
 const { now } = Date;
@@ -37,7 +37,7 @@ t.after.each(async () => {
   directory.remove();
 });
 
-async function open(version: keyof typeof WRITTEN_MS, store = 'kept'): Promise<void> {
+async function open(version: keyof typeof WRITTEN_MS, store = 'kept', settings = {}): Promise<void> {
   directory = makeTemporaryDirectory('upgrade');
   unpackFixture(`data-directory-version-${version}`, directory.path);
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') };
@@ -48,12 +48,12 @@ async function open(version: keyof typeof WRITTEN_MS, store = 'kept'): Promise<v
   calls = { orders: [], chat: [], jobs: [] };
   const chat = chatOf({ isUpgraded: true, calls: calls.chat });
   const handlers = {
-    orders: ordersOf({ isUpgraded: true, calls: calls.orders }),
+    orders: ordersOf({ isUpgraded: true, calls: calls.orders }, settings),
     ...(version === 7 && {
       chat,
       fair: { use: chat, ...FAIR },
     }),
-    ...(version !== '6-runs' && { jobs: { use: jobsOf({ isUpgraded: true, calls: calls.jobs }), ...FAIR } }),
+    ...(typeof version === 'number' && { jobs: { use: jobsOf({ isUpgraded: true, calls: calls.jobs }), ...FAIR } }),
   };
   const pipelines = Object.entries(handlers).map(([name, handler]) => ({ name, topic: name, handler }));
   app = await start({ log: () => {}, config: { ensemble, propagator: 'log', pipelines } });
@@ -81,6 +81,13 @@ async function retryFailedRun(): Promise<void> {
   await app.request('orders', { type: 'placed', partitionkey: 'failed' });
   assert.equal(calls.orders, ['failed: reserve 1', 'failed: charge 1', 'failed: ship 1']);
 }
+
+for (const [name, settings] of Object.entries({ with: { version: 1 }, without: {} }))
+  t(`runs of format 9 continue by their own rules, ${name} a version in the new code`, async () => {
+    await open('9-runs', 'kept', settings);
+    await finishRuns(['calling: ship 1']);
+    await retryFailedRun();
+  });
 
 t('runs of format 6 continue where they were, and a failed one can be retried', async () => {
   await open('6-runs');

@@ -13,8 +13,9 @@ interface Release {
 }
 
 /** A key's name says where its run stops. */
-export function ordersOf({ isUpgraded, calls }: Release) {
+export function ordersOf({ isUpgraded, calls }: Release, settings: object = {}) {
   return defineWorkflow({
+    ...settings,
     name: 'orders',
     startOn: 'placed',
     retry: RETRY,

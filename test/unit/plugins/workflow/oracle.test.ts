@@ -31,6 +31,7 @@ class Play {
   readonly #gates = new Map<string, (verdict: Verdict) => void>();
   readonly #keys = new Set<string>();
   readonly #succeeded: string[] = [];
+  readonly #interrupted: string[] = [];
   readonly #undone: string[] = [];
   readonly #story: string[];
   #topology = unchecked<TestTopology>(null);
@@ -66,7 +67,10 @@ class Play {
     const { oracle } = this;
     const [chance, running] = [this.#random(), oracle.idsThatAre('running')];
     const { root, version } = oracle.fitting;
-    if (oracle.status === 'held' && this.#random() < 0.4) {
+    // The runtime would suspect such work of ending the process, and run it alone.
+    const suspect = [...this.#gates.keys()].find((id) => this.#interrupted.filter((one) => one === id).length > 1);
+    if (suspect !== undefined) await this.#finish(suspect);
+    else if (oracle.status === 'held' && this.#random() < 0.4) {
       if (this.#random() < 0.5) await this.#deploy({ version, root: withoutBugs(root) });
       this.#story.push('retry');
       await retryRun(this.#topology, 'flow', 'k');
@@ -99,6 +103,7 @@ class Play {
   async #deploy(program: Program): Promise<void> {
     this.#story.push(`deploy ${JSON.stringify(program)}`);
     await this.#topology.close();
+    this.#interrupted.push(...this.#gates.keys());
     this.#gates.clear();
     await this.#open(program);
     this.oracle.deploy(program);

@@ -145,7 +145,7 @@ export class Oracle {
 
   finish(id: string, verdict: Verdict): void {
     const work = this.#work.get(id);
-    if (work === undefined) return;
+    if (work?.state !== 'running') return;
     work.needsUndo ||= verdict === 'ok';
     if (verdict === 'outage') work.state = 'held';
     else this.#end(id, verdict === 'ok' ? { value: id } : verdict);
