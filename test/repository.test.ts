@@ -36,7 +36,7 @@ interface PackageJson {
 const packageJson: PackageJson = JSON.parse(read('package.json'));
 
 /** Projects of their own, which the tests in test/install install and test. */
-const PROJECTS = ['examples/agent/', 'examples/next/', 'examples/shop/', 'examples/order-workflow/'];
+const PROJECTS = ['examples/agent/', 'examples/next/', 'examples/shop/', 'examples/order-workflow/', 'examples/jobs/'];
 const projectOf = (path: string) => PROJECTS.find((project) => path.startsWith(project));
 
 /** What package.json promises beside the compiled sources of the doors. */
@@ -77,6 +77,7 @@ const ASYNCHRONOUS = /(?<![\w$.])(?:async|await|Promise)\b/;
 const CLOCKS: Readonly<Record<string, string>> = {
   'runtime/kit/clock.ts': 'the one place for all others',
   'plugins/opentelemetry.ts': 'measures for a system outside, and plugins see no other clock',
+  'plugins/workflow/runs-of.ts': 'runs in the caller, which has no clock of a pipeline',
   'plugins/handlers/webhook.ts': 'its receiver lives by no virtual clock, and plugins see no other',
 };
 const MACHINE_TIME = /\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b|\bhrtime\b/;

@@ -73,6 +73,7 @@ export {
   type RequestOptions,
 } from '../events/results/reply.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
+export type { StreamChunk, StreamEnd } from '../events/streams/stream-reader.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError, hasCode, isError, messageOf } from '../kit/errors.ts';
 export { EvictingBudget } from '../kit/evicting-budget.ts';

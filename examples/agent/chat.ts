@@ -1,7 +1,7 @@
 /** A chat keeps its turns as entries, under the key `tenant/chat`. A run of the agent answers one, as `tenant/chat/turn`. */
 
-import type { ModelMessage } from 'ai';
-import { defineHandler, defineTopic } from 'threadkeeper/plugin';
+import type { ModelMessage, ToolResultPart } from 'ai';
+import { defineHandler, defineTopic, NonRetryableError } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { z } from 'zod';
 import { ask, MODEL_STEP } from './model.ts';
@@ -13,7 +13,7 @@ export type Turn = z.infer<typeof Turn> & { ended?: string };
 
 export const chats = defineTopic('chats', Turn);
 const questions = defineTopic('questions', z.object({ chat: z.string(), id: z.string(), turns: z.array(Turn) }));
-const APPROVAL = { schema: z.object({ isApproved: z.boolean() }), timeoutMs: 86_400_000 };
+const Decision = z.object({ isApproved: z.boolean() });
 
 export const chat = defineHandler({
   name: 'chat',
@@ -39,10 +39,10 @@ export const chat = defineHandler({
 
 export const agent = defineWorkflow({
   name: 'agent',
+  version: 1,
   topic: questions,
   startOn: 'asked',
-  cancelOn: 'stop',
-  async run({ data: { chat, id, turns } }, { step, waitFor, emit }) {
+  async run({ data: { chat, id, turns } }, { step, sleep, waitFor, race, emit }) {
     const show = (turn: Turn) => emit('show', chats, { type: 'updated', partitionkey: chat, data: turn });
     const messages: ModelMessage[] = [];
     for (const { question, answer } of turns) {
@@ -57,16 +57,16 @@ export const agent = defineWorkflow({
         let isAllowed = true;
         if (toolName === 'refund') {
           show({ id, approval: { toolCallId, toolName, input } });
-          isAllowed = (await waitFor('decide', { ...APPROVAL, match: { toolCallId } }))?.data.isApproved ?? false;
+          const decided = () => waitFor('decide', { schema: Decision, match: { toolCallId } });
+          const first = await race({ decided, late: () => sleep('a day', 86_400_000) });
+          isAllowed = first.winner === 'decided' && first.value.data.isApproved;
           show({ id });
         }
         const value = isAllowed ? await step(toolName, (context) => runTool(toolName, input, context)) : 'Declined.';
-        messages.push({
-          role: 'tool',
-          content: [{ type: 'tool-result', toolCallId, toolName, output: { type: 'text', value } }],
-        });
+        const result: ToolResultPart = { type: 'tool-result', toolCallId, toolName, output: { type: 'text', value } };
+        messages.push({ role: 'tool', content: [result] });
       }
     }
-    throw new Error('the model has not answered in 20 rounds');
+    throw new NonRetryableError('the model has not answered in 20 rounds');
   },
 });

@@ -1,36 +1,29 @@
-/** Background work: a document with a child run for each section, and a question that each tenant asks on a schedule. */
+/** Background work: a document with a job for each section, and a question that each tenant asks on a schedule. */
 
 import { Cron } from 'croner';
 import { defineHandler, defineTopic } from 'threadkeeper/plugin';
-import { defineWorkflow } from 'threadkeeper/workflow';
+import { defineJob, defineWorkflow } from 'threadkeeper/workflow';
 import { z } from 'zod';
 import { chats } from './chat.ts';
-import { ask, MODEL_STEP } from './model.ts';
-import { priorityOf } from './stand-ins.ts';
+import { ask } from './model.ts';
 
 const Schedule = z.object({ cron: z.string(), timezone: z.string(), question: z.string().max(10_000) });
 export const schedules = defineTopic('schedules', Schedule.nullable());
-export const documents = defineTopic('documents', z.array(z.string()));
-const sections = defineTopic('sections', z.string(), { reply: z.string() });
 
 export const document = defineWorkflow({
   name: 'document',
-  topic: documents,
-  startOn: 'added',
+  version: 1,
+  input: z.array(z.string()),
   run: ({ data: texts }, { key, map, call }) =>
-    map(texts, (data, n) =>
-      call(`section ${n}`, sections, { type: 'added', partitionkey: `${key}/${n}`, priority: priorityOf(key), data }),
-    ),
+    map(texts, (data, n) => call(`section ${n}`, 'section', { type: 'start', partitionkey: `${key}/${n}`, data })),
 });
 
-export const section = defineWorkflow({
+export const section = defineJob({
   name: 'section',
-  topic: sections,
-  startOn: 'added',
-  async run({ data }, { step }) {
-    const content = `Summarize: ${data}`;
-    return (await step('summarize', (context) => ask(context, [{ role: 'user', content }]), MODEL_STEP)).text;
-  },
+  input: z.string(),
+  limiter: 'model',
+  retry: { attempts: 2 },
+  run: async ({ data }, context) => (await ask(context, [{ role: 'user', content: `Summarize: ${data}` }])).text,
 });
 
 export const schedule = defineHandler({

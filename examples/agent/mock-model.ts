@@ -1,5 +1,5 @@
 /**
- * A model on loopback that speaks OpenAI's chat completions. "search …" and "refund …" call those tools, and "fail …" is refused once.
+ * A model on loopback that speaks OpenAI's chat completions. "search …" and "refund …" call those tools, and "fail …" is refused twice.
  * Like a real model, it never gives the same answer twice.
  */
 
@@ -53,7 +53,7 @@ export class MockModel {
     const refuse = (status: number, message: string) =>
       response.writeHead(status, { 'retry-after': '1' }).end(JSON.stringify({ error: { message } }));
     if (this.isOverloaded(call)) return refuse(429, 'too many requests');
-    if (/\bfail\b/.test(question) && this.callsFor(question).length === 1) return refuse(402, 'the credit is used up');
+    if (/\bfail\b/.test(question) && this.callsFor(question).length <= 2) return refuse(402, 'the credit is used up');
 
     response.writeHead(200, { 'content-type': 'text/event-stream' });
     const send = (delta: object, finish_reason?: string) =>

@@ -2,13 +2,13 @@
 
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { APICallError, type ModelMessage, streamText, type ToolSet } from 'ai';
-import { NonRetryableError, UnavailableError } from 'threadkeeper/plugin';
+import { UnavailableError } from 'threadkeeper/plugin';
 import type { StepContext } from 'threadkeeper/workflow';
 
 const { MODEL = 'mock', MODEL_URL = 'http://127.0.0.1:4010', MODEL_KEY } = process.env;
 const model = createOpenAICompatible({ name: 'model', baseURL: MODEL_URL, apiKey: MODEL_KEY })(MODEL);
 
-export const MODEL_STEP = { limiter: 'model', timeoutMs: 600_000, abortOnCancel: true };
+export const MODEL_STEP = { limiter: 'model', attempts: 2, timeoutMs: 600_000, abortOnCancel: true };
 
 export async function ask({ signal, write }: StepContext, messages: ModelMessage[], tools: ToolSet = {}) {
   // The step retries and logs, so the SDK does neither.
@@ -21,8 +21,7 @@ export async function ask({ signal, write }: StepContext, messages: ModelMessage
 }
 
 function classify(error: unknown) {
-  if (!APICallError.isInstance(error)) return error;
+  if (!APICallError.isInstance(error) || !error.isRetryable) return error;
   const retryAfterMs = 1000 * (Number(error.responseHeaders?.['retry-after']) || 1);
-  if (error.statusCode === 429) return new UnavailableError(error.message, { retryAfterMs });
-  return error.isRetryable ? error : new NonRetryableError(error.message);
+  return new UnavailableError(error.message, { retryAfterMs });
 }

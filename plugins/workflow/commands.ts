@@ -1,7 +1,7 @@
 /** Cancels and retries. Each comes as an event, or as a timer from `setState`, and is checked in the key's turn. */
 
-import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
-import type { RunHead } from './run.ts';
+import { type CloudEvent, type Delivery, RequestError } from '../../core/hooks/index.ts';
+import type { RunHead, StoredStart } from './run.ts';
 import { hasEnded, type WorkflowRun } from './run-state.ts';
 import type { Turn } from './turn.ts';
 
@@ -16,6 +16,8 @@ export const COMMANDS = {
 export interface Conditions {
   readonly status?: WorkflowRun['status'] | undefined;
   readonly keepRunning?: boolean | undefined;
+  /** Where the partitions ended when a cancel of many runs began. It spares the starts from there on. */
+  readonly ends?: Readonly<Record<string, number>> | undefined;
 }
 
 export function cancelText(type: string | undefined): string {
@@ -34,14 +36,22 @@ export function withdrawsJob({ run }: Turn, { withdraws }: CloudEvent): boolean 
 }
 
 /** @returns whether it has cancelled anything */
-export function cancelRun(turn: Turn, why: string, { status, keepRunning }: Conditions = {}): boolean {
+export function cancelRun(
+  turn: Turn,
+  why: string,
+  { status, keepRunning, ends }: Conditions = {},
+  at?: Delivery,
+): boolean {
   const { run } = turn;
   const { head } = run;
   if (head.status === 'not-started' || !hasStatus(head, status)) return false;
-  const { next } = run.extras;
+  // An offset beyond the cancel's own is from before a move of the topic.
+  const isLater = ({ offset = -1 }: Partial<StoredStart> = {}) =>
+    at !== undefined && offset >= (ends?.[at.partition] ?? Infinity) && offset < at.offset;
+  const next = isLater(run.extras.next?.start) ? undefined : run.extras.next;
   for (const to of next?.callers ?? []) turn.replies.push({ to, error: new RequestError('cancelled', why) });
-  run.setExtra('next', undefined);
-  if (keepRunning && turn.isInStep) return next !== undefined;
+  if (next !== undefined) run.setExtra('next', undefined);
+  if (isLater(run.start) || (keepRunning && turn.isInStep)) return next !== undefined;
   turn.abortOnCancel();
   if (head.retry === 'requested') delete head.retry;
   if (isFailedForNow(head)) {

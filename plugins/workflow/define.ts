@@ -122,7 +122,7 @@ export function defineWorkflow<
 /** @param ofJob  the settings of a job's handler */
 export function pluginOf<Topic extends TopicRef, Options, Input extends StandardSchema | undefined>(
   definition: WorkflowSettings<Topic, Options, Input>,
-  ofJob?: { readonly timeoutMs: number },
+  ofJob?: { readonly timeoutMs: number; readonly keepHandledMs: number },
 ): RunPlugin {
   const { name, topic, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
   const { concurrency = 100, options, limits, limiter, priorities } = definition;

@@ -47,6 +47,7 @@ import { Turn } from './turn.ts';
 import { endUndo, findUndo } from './undo.ts';
 import { copyOf } from './values.ts';
 
+const NOT_AWAITED = 'its run no longer waits for it';
 const WARN_EVERY_MS = 10_000;
 const WARN_KINDS_MAX = 1000;
 /** Tests replay at every turn, which takes time with the square of the steps. */
@@ -98,7 +99,7 @@ export class WorkflowHandler {
     const data: Conditions & { readonly run?: number } = propertiesOf(event.data);
     const reply = (hasActed: boolean) => turn.replies.push({ to: call.replyLater(), reply: hasActed });
     if (type === startOn) await recordStart(turn, event, call, this.#jobs);
-    else if (type === COMMANDS.cancel) reply(cancelRun(turn, cancelText(undefined), data));
+    else if (type === COMMANDS.cancel) reply(cancelRun(turn, cancelText(undefined), data, call));
     else if (type === COMMANDS.retry) reply(retryIfDue(turn, data));
     else if (type === COMMANDS.result) await askForResult(turn, call.replyLater() ?? '', data.run, call.entries);
     else if ((type === cancelOn && head.status !== 'not-started') || withdrawsJob(turn, event)) {
@@ -145,12 +146,17 @@ export class WorkflowHandler {
     try {
       const cached = await this.#cache.forTask(key, state, entries);
       const record = cached.run.stepOf(data);
-      if (record === undefined || (record.undo === undefined && attempt > (record.lastAttempt ?? Infinity)))
-        throw skipped('its run no longer waits for it');
+      const isOver = () => record?.undo === undefined && attempt > (record?.lastAttempt ?? Infinity);
+      if (record === undefined || isOver()) throw skipped(NOT_AWAITED);
       const isJob = record === stepOfJob(cached.run);
       if (isJob) this.#jobs.onBegin(key);
-      const step = await cached.alone(() => this.#findStep(cached, record));
+      const step = await cached.alone(() => {
+        // An earlier attempt may have changed the job's data.
+        if (isJob && record.error !== undefined) cached.replay = null;
+        return this.#findStep(cached, record);
+      });
       signal.throwIfAborted();
+      if (isOver()) throw skipped(NOT_AWAITED);
       if (record.undo !== undefined) return await step.undo(record, task);
       const runId = cached.run.head.id;
       const value = await step.attempt(

@@ -23,5 +23,16 @@ export {
   type WorkflowDefinition,
   type WorkflowSettings,
 } from './define.ts';
+export { defineJob, type JobContext, type JobSettings } from './define-job.ts';
 export { retryRun } from './retry.ts';
 export type { Attempts, EarlyEvent, ErrorRecord, StepRecord, UndoRecord, WorkflowRun } from './run-state.ts';
+export {
+  type CancelOptions,
+  type ResultOptions,
+  type RunCounts,
+  type RunSelection,
+  type Runs,
+  type RunsRuntime,
+  runsOf,
+  type StartOptions,
+} from './runs-of.ts';

@@ -150,6 +150,7 @@ export interface StoredEvent extends EarlyEvent {
 
 export interface StoredStart {
   readonly event: CloudEvent;
+  readonly offset?: number;
   output?: SchemaOutput | undefined;
 }
 

@@ -74,7 +74,7 @@ async function checked({ run, cached: { services } }: Turn, event: CloudEvent, c
   if ('error' in outcome) throw outcome.error;
   const delayMs = Number(event.workflowdelayms);
   const dueAtMs = delayMs > 0 ? Math.ceil(storedAtMsOf(call, run.nowMs) + delayMs) : undefined;
-  const start = { event: stored, output: writeOutput(stored.data, outcome.value) };
+  const start = { event: stored, offset: call.offset, output: writeOutput(stored.data, outcome.value) };
   return { start, ...idsOfRun(services.pipeline, call), dueAtMs, callers: [] };
 }
 

@@ -69,7 +69,11 @@ export class Turn {
     const labels = run.labels(this.cached.toUndo?.at(-1), this.#awaited);
     const trace = (run.start && traceOf(run.start.event)) ?? undefined;
     const priority = run.start && (run.start.event.priority ?? DEFAULT_PRIORITY);
-    return Object.assign(run.takeChanges(), { labels, timers, trace, priority }, replies.length > 0 && { replies });
+    return Object.assign(
+      run.takeChanges(),
+      { labels, timers, trace, priority, stream: this.hasReplaced ? null : undefined },
+      replies.length > 0 && { replies },
+    );
   }
 
   async proceed(): Promise<void> {
@@ -373,7 +377,9 @@ export class Turn {
     for (const record of run.pending) {
       if (run.isFull) return false;
       if (run.head.undoing && awaitsReply(run, record, this.#isDue, this.cached.services.warn)) continue;
-      stopStep(run, record, running.get(idOf(record)) ?? 0);
+      // It may have started since the cancel.
+      const isAborted = record.abortOnCancel && run.head.undoing === 'cancelled';
+      stopStep(run, record, (!isAborted && running.get(idOf(record))) || 0);
     }
     if (run.pending.size > 0) return false;
     if (!run.head.undoing || this.cached.toUndo !== null) return true;

@@ -22,7 +22,12 @@ export type { WorkStatus } from '../../core/events/scheduling/work.ts';
 export type { KeyChange } from '../../core/events/state/key-record.ts';
 export type { SetStateOptions } from '../../core/events/state/set-state.ts';
 export type { CountOptions, KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
-export type { StreamChunk, StreamOptions } from '../../core/events/streams/stream-reader.ts';
+export type {
+  StreamChunk,
+  StreamEnd,
+  StreamOptions,
+  WholeStreamOptions,
+} from '../../core/events/streams/stream-reader.ts';
 export type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 export {
   type DataOf,

@@ -8,3 +8,4 @@ export { Observable } from 'rxjs/internal/Observable';
 export { from } from 'rxjs/internal/observable/from';
 export { filter } from 'rxjs/internal/operators/filter';
 export { map } from 'rxjs/internal/operators/map';
+export { takeWhile } from 'rxjs/internal/operators/takeWhile';

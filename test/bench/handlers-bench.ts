@@ -10,7 +10,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { endedJobs, type Job, latenciesSince, nowMs } from '../support/plugins/timed-handler.ts';
+import { endedJobs, type Job, latenciesSince, nowMs, work } from '../support/plugins/timed-handler.ts';
 import { conditions, showConditions } from './conditions.ts';
 import { end, own } from './keys/sides.ts';
 import type { BenchOptions } from './options.ts';
@@ -46,6 +46,8 @@ interface Row {
   /** With state, for so many keys. BullMQ has none. */
   readonly keys?: number;
   readonly isOursOnly?: boolean;
+  /** With `defineJob` in an app, on the main thread. Both sides then keep their finished jobs. */
+  readonly isJob?: true;
 }
 
 interface Sample {
@@ -65,6 +67,9 @@ export const ROWS: readonly Row[] = [
   { name: 'the same behind 20,000 delayed events', ...INSTANT, perSecond: 200, delayed: 20_000 },
   { name: 'the same behind a million', ...INSTANT, perSecond: 200, delayed: 1_000_000, isOursOnly: true },
   { name: 'instant behind a million delayed events', ...INSTANT, delayed: 1_000_000, isOursOnly: true },
+  { name: 'defineJob, instant', ...INSTANT, isJob: true },
+  { name: 'defineJob, waits 50 ms, 50 slots (they allow 1,000)', concurrency: 50, waitMs: () => 50, isJob: true },
+  { name: 'defineJob, instant at 200 per second', ...INSTANT, perSecond: 200, isJob: true },
   { name: 'with state, 100,000 keys', ...INSTANT, keys: 100_000, isOursOnly: true },
   { name: 'with state, one key', ...INSTANT, keys: 1, isOursOnly: true },
 ];
@@ -78,9 +83,9 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   const all = rows.map((row) => ({ row, ours: [] as Sample[], theirs: [] as Sample[] }));
   for (let run = 0; run < options.repeats; run += 1) {
     for (const { row, ours, theirs } of all) {
-      ours.push(await measureOnce(await openOurs(row, options.directory), row, options));
+      ours.push(await measureOnce(await (row.isJob ? openJobs : openOurs)(row, options.directory), row, options));
       if (missing === null && row.isOursOnly !== true)
-        theirs.push(await measureOnce(await openBullMq(row.concurrency, options.directory), row, options));
+        theirs.push(await measureOnce(await openBullMq(row, options.directory), row, options));
       process.stderr.write(`${row.name}: ${JSON.stringify([ours.at(-1), theirs.at(-1)], rounded)}\n`);
     }
   }
@@ -95,6 +100,7 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   });
   const load = [
     '- Ours: a plugin on one pool thread, over `log` with its defaults. BullMQ 6: a worker in the same process, on Redis with `appendfsync always`. Both have the same concurrency',
+    '- Rows with `defineJob`: an app with its defaults, on the main thread. Both sides keep their finished jobs',
     `- ${PUBLISHERS} publishers of single events, each with its own key; ${options.seconds} s for each row. Latency is from the publish to the handler's end, without its own wait`,
   ].join('\n');
   const text = ['## Handlers beside BullMQ', showConditions(taken), load, markdownTable([head, ...table])].join('\n\n');
@@ -107,7 +113,7 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
 async function compareWith(baseline: string, rows: readonly Row[], options: BenchOptions): Promise<void> {
   const table = [['work', 'ours, per second', 'baseline', 'ours ÷ baseline']];
   for (const { name } of rows.filter(
-    (row) => row.perSecond === undefined && row.delayed === undefined && row.waitMs(99) < 1000,
+    (row) => !row.isJob && row.perSecond === undefined && row.delayed === undefined && row.waitMs(99) < 1000,
   )) {
     const runs: number[][] = [];
     while (runs.length < options.repeats) {
@@ -154,6 +160,26 @@ export async function openOurs({ concurrency, keys }: Row, parent: string, check
     },
     async close() {
       await runtime.stop();
+      rmSync(dataDir, { recursive: true, force: true });
+    },
+  };
+}
+
+async function openJobs({ concurrency }: Row, parent: string): Promise<JobSide> {
+  const [{ defineApp }, { defineJob, runsOf }] = await Promise.all([
+    import('threadkeeper'),
+    import('threadkeeper/workflow'),
+  ]);
+  const dataDir = await mkdtemp(join(parent, 'tk-bench-jobs-'));
+  const job = defineJob({ name: 'bench', concurrency, run: ({ data }) => work(data as Job) });
+  const app = defineApp({ handlers: [job], config: { ensemble: { dataDir } }, log: () => undefined });
+  const jobs = runsOf(app, job);
+  await app.start();
+  return {
+    publish: (data, key) => jobs.start(data, { key }),
+    delay: (all) => Promise.all(all.map((data) => jobs.start(data, { delayMs: DAY_MS }))),
+    async close() {
+      await app.stop();
       rmSync(dataDir, { recursive: true, force: true });
     },
   };

@@ -94,6 +94,7 @@ export interface RepliedResult extends HandlerResult {
   readonly entries?: EntryChanges;
   readonly tasks?: readonly TaskChange[];
   readonly replies?: readonly Reply[];
+  readonly clearsStream?: true;
 }
 
 /** A delivery after its handler has returned. */

@@ -16,6 +16,8 @@ import { ORDER_DIGITS, orderText } from '../tasks/lineage.ts';
 export const STREAM_KEEP_MS = 3_600_000;
 export const SEQUENCES_PER_MS = 1000;
 const PAGE = 1000;
+/** The task id of the reset that a result's `stream: null` adds. */
+export const CLEARED = 'cleared';
 
 export interface BatchAddress {
   readonly key: string;
@@ -24,8 +26,8 @@ export interface BatchAddress {
 }
 
 export interface Batch {
-  /** The task's name. */
-  readonly task: string;
+  /** The task's name; null for `CLEARED`. */
+  readonly task: string | null;
   readonly type: 'data' | 'reset' | 'end';
   /** JSON lines. A reset has a `ChunkPosition`, or null. */
   readonly lines: string;
@@ -114,6 +116,12 @@ export function keptChunks(
     .reverse()
     .flatMap((lines) => lines.split('\n'))
     .map((line) => JSON.parse(line));
+}
+
+/** The sequence after the last `stream: null`, or 0. */
+export function firstSequence(records: KeyStore, key: string): number {
+  const cleared = batchesOf(records, key, { limit: Infinity, reverse: true }).find(({ taskId }) => taskId === CLEARED);
+  return cleared === undefined ? 0 : cleared.sequence + 1;
 }
 
 /** 0 if the key has no batch. */

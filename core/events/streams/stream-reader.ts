@@ -12,6 +12,7 @@ import {
   batchIn,
   batchName,
   type ChunkPosition,
+  firstSequence,
   lastSequence,
   openSpans,
   SEQUENCES_PER_MS,
@@ -31,7 +32,7 @@ const NO_ID = '0';
 export type StreamChunk<Data = unknown> =
   /** What the task gave to `write`. */
   | { readonly id: string; readonly task: string; readonly type: 'data'; readonly data: Data }
-  /** Voids the task's chunks after the id in `data`, or all of them. `task` is null if `after` is unknown and no task is writing. */
+  /** Voids the task's chunks after the id in `data`, or all of them. `task` is null if it voids the chunks of all tasks. */
   | { readonly id: string; readonly task: string | null; readonly type: 'reset'; readonly data: string | null }
   | {
       readonly id: string;
@@ -44,6 +45,23 @@ export type StreamChunk<Data = unknown> =
 export interface StreamOptions {
   /** The id of the last chunk that you have. Default: you get the chunks of running tasks from their start. */
   readonly after?: string | null | undefined;
+}
+
+/** The id of a `StreamEnd`. */
+export const ENDED = 'ended';
+
+/** The last chunk of a stream with `untilStatus`. */
+export interface StreamEnd<Status extends string = string> {
+  readonly id: string;
+  readonly task: null;
+  readonly type: 'ended';
+  readonly data: Status;
+}
+
+/** Makes `stream` and `streamResponse` follow a key's work from its start to its end. */
+export interface WholeStreamOptions<Status extends string = string> {
+  /** You get all chunks that the key still has, and last a `StreamEnd`, once its label `status` is one of these. */
+  readonly untilStatus: readonly Status[];
 }
 
 /** `start` gives a new reader an id before its first chunk, so that it misses no task during a reconnect. */
@@ -89,6 +107,16 @@ export function openStream(records: KeyStore, key: string, after: string | null,
   return { items, reader: { key, position, next: sequence, open }, hasMore: true };
 }
 
+/** Like `openStream`, but a new reader also gets the chunks of tasks that have ended. */
+export function openWholeStream(records: KeyStore, key: string, after: string | null, nowMs: number): StreamPage {
+  const usual = openStream(records, key, after, nowMs);
+  if (usual.items.length === 0) return usual;
+  const position = { sequence: firstSequence(records, key), count: 0, skipsUntil: 0, beganMs: Math.floor(nowMs) };
+  const id = idOf(position);
+  const first: StreamItem = after === null ? { id, type: 'start' } : { id, task: null, type: 'reset', data: null };
+  return { items: [first], reader: { ...usual.reader, position, next: position.sequence }, hasMore: true };
+}
+
 /** Whether everything after the position is still there. */
 function canContinue(records: KeyStore, key: string, { sequence, count, beganMs }: Position, nowMs: number): boolean {
   const isRecent = Math.max(sequence / SEQUENCES_PER_MS, beganMs) > nowMs - STREAM_KEEP_MS;
@@ -114,9 +142,11 @@ export function readStream(records: KeyStore, reader: Reader): StreamPage {
       const value = JSON.parse(line);
       position = { ...position, sequence, count: ++count };
       const data = type === 'reset' && value !== null ? idOf({ ...position, ...value }) : value;
-      items.push({ id: idOf(position), task, type, data });
+      items.push(
+        task === null ? { id: idOf(position), task, type: 'reset', data } : { id: idOf(position), task, type, data },
+      );
     }
-    if (type === 'end') open.delete(taskId);
+    if (type === 'end' || task === null) open.delete(taskId);
     else open.set(taskId, task);
     chars += lines.length;
     if (chars > PAGE_CHARS) break;

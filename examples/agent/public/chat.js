@@ -21,6 +21,7 @@ function follow(id, text) {
   text.textContent = '';
   source.onmessage = (message) => {
     const { task, type, data } = JSON.parse(message.data);
+    if (type === 'ended') return;
     // Each call of the model replaces the text, and so does each new attempt.
     if (type === 'reset' || task !== current) text.textContent = '';
     if (type === 'data') text.append(data);

@@ -99,15 +99,14 @@ test('a refund waits for Approve', async () => {
   await turn.getByText('Refunded').waitFor();
 });
 
-test('an admin finds a failed run and retries it, and the chat gets its answer', async () => {
+test('an admin finds a held run and retries it, and the chat gets its answer', async () => {
   await service.ask('globex', 'support', 'refund 23');
   await ask('Please fail');
-  await turn.getByText('failed', { exact: true }).waitFor();
   const admin = await context.newPage();
   await admin.goto('/admin#/runs');
   await admin.getByText('the credit is used up').waitFor();
   await screenshot('runs', admin);
-  await admin.getByRole('link', { name: 'Failed 1', exact: true }).click();
+  await admin.getByRole('link', { name: 'Held 1', exact: true }).click();
   await admin.getByRole('button', { name: 'Retry', exact: true }).click();
   await admin.getByRole('dialog').getByRole('button', { name: 'Retry', exact: true }).click();
   await endsWithStoredAnswer();

@@ -47,7 +47,6 @@ const FAULTS: Record<string, Fault> = {
     ...deploy,
     prepare() {
       service.edit('chat.ts', "name: 'agent'", "name: 'assistant'");
-      service.edit('server.ts', "'agent'", "'assistant'");
       service.edit('.threadkeeperrc.json', '"agent"', '"assistant", "formerly": "agent"');
       return service.start();
     },
@@ -121,7 +120,7 @@ function follow(tenant: string, path: string) {
     const { type, data } = JSON.parse(message.data);
     if (type === 'reset') seen.text = '';
     if (type === 'data') seen.text += data;
-    seen.isDone = type === 'end' && data === 'done';
+    seen.isDone = type === 'ended' && data === 'done';
   };
   return seen;
 }

@@ -42,16 +42,16 @@ test('a document shows its progress, and a retry repeats only its failed section
   model.pace = ({ question }) => question.endsWith('page 3') && opened;
   await service.send('ada', 'PUT', '/documents/book', texts);
   await until(async () => (await progress()).sections.done === 10 && (await progress()).sections.failed);
-  assert.deepEqual(await progress(), { status: 'running', sections: { done: 10, failed: 1, running: 1 } });
+  await until(async () => (await progress()).status === 'held');
+  assert.deepEqual(await progress(), { status: 'held', sections: { done: 10, failed: 1, running: 1 } });
   open();
-  await until(async () => (await progress()).status === 'failed');
   await service.command('events', 'runs', 'retry', 'document', '--all');
   const summaries = await until(async () => (await progress()).summaries);
   assert.deepEqual(
     summaries,
     texts.map((text) => model.calls.findLast(({ question }) => question.endsWith(text))?.answer),
   );
-  assert.equal(model.callsFor('page').length, 13);
+  assert.equal(model.callsFor('page').length, 14);
 });
 
 test('a tenant gets five calls of the model, all get twenty, and a paid tenant gets the next free one', async () => {

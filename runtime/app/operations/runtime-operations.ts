@@ -19,7 +19,12 @@ import { type CancelSelection, checkSelection } from '../../../core/events/sched
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../../core/events/state/set-state.ts';
 import type { CountOptions, KeyEntry, StatesOptions } from '../../../core/events/state/state-pages.ts';
-import type { StreamChunk, StreamOptions } from '../../../core/events/streams/stream-reader.ts';
+import type {
+  StreamChunk,
+  StreamEnd,
+  StreamOptions,
+  WholeStreamOptions,
+} from '../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import type { RedriveOptions } from '../../events/pipeline/dead-letters/redrive.ts';
@@ -29,7 +34,7 @@ import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { Log } from '../../kit/logger.ts';
-import { filter } from '../../kit/rxjs.ts';
+import { filter, takeWhile } from '../../kit/rxjs.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
@@ -149,6 +154,21 @@ export abstract class Operations {
   }
 
   /**
+   * Resolves once the pipeline has handled the events that were stored before this call. It does not wait for tasks, nor for events
+   * that are delayed, parked or in a long backoff.
+   * @returns the offset at which each partition ended
+   * @throws RangeError for an unknown pipeline, or a paused one with events left
+   *
+   * @example
+   * await topology.publish('orders', { type: 'order' });
+   * await topology.catchUp('ship');
+   * topology.events('shipped').length; // → 1
+   */
+  async catchUp(pipeline: string): Promise<Readonly<Record<string, number>>> {
+    return await this.perform('catchUp', { pipeline });
+  }
+
+  /**
    * Returns a key's committed state, or undefined if it has none. Any process that runs the pipeline can read any key.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    *
@@ -197,9 +217,22 @@ export abstract class Operations {
    * seen; // → ['hello', 'done']
    * await chat.close();
    */
-  stream<Data = unknown>(pipeline: string, key: string, { after }: StreamOptions = {}): Observable<StreamChunk<Data>> {
-    const items$ = this.observe('stream', { pipeline, key, after: after || null });
-    return items$.pipe(filter((item): item is StreamChunk<Data> => item.type !== 'start'));
+  stream<Data = unknown>(
+    pipeline: string,
+    key: string,
+    options: StreamOptions & WholeStreamOptions,
+  ): Observable<StreamChunk<Data> | StreamEnd>;
+  /** Without `untilStatus`, it has no `StreamEnd`. */
+  stream<Data = unknown>(pipeline: string, key: string, options?: StreamOptions): Observable<StreamChunk<Data>>;
+  stream(
+    pipeline: string,
+    key: string,
+    { after, untilStatus }: StreamOptions & Partial<WholeStreamOptions> = {},
+  ): Observable<unknown> {
+    return this.observe('stream', { pipeline, key, after: after || null, untilStatus }).pipe(
+      filter(({ type }) => type !== 'start'),
+      takeWhile(({ type }) => type !== 'ended', true),
+    );
   }
 
   /**
@@ -215,8 +248,17 @@ export abstract class Operations {
    * response.headers.get('content-type'); // → 'text/event-stream'
    * await chat.close();
    */
-  streamResponse(pipeline: string, key: string, request: Request): Response {
-    return streamResponseOf(request, (after) => this.observe('stream', { pipeline, key, after }), this.hostLog);
+  streamResponse(
+    pipeline: string,
+    key: string,
+    request: Request,
+    { untilStatus }: Partial<WholeStreamOptions> = {},
+  ): Response {
+    return streamResponseOf(
+      request,
+      (after) => this.observe('stream', { pipeline, key, after, untilStatus }),
+      this.hostLog,
+    );
   }
 
   /**

@@ -5,7 +5,7 @@
  */
 
 import type { Observable, Subscription } from 'rxjs';
-import type { StreamItem } from '../../../core/events/streams/stream-reader.ts';
+import { ENDED, type StreamEnd, type StreamItem } from '../../../core/events/streams/stream-reader.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { isShuttingDown } from '../define-app/sigterm.ts';
@@ -21,17 +21,23 @@ const HEADERS = {
   'x-accel-buffering': 'no',
 };
 
-type Follow = (after: string | null) => Observable<StreamItem>;
+type Follow = (after: string | null) => Observable<StreamItem | StreamEnd>;
 
 /** @throws what `follow` throws */
 export function streamResponseOf(request: Request, follow: Follow, log: Log = createLog('runtime')): Response {
   if (typeof request?.headers?.get !== 'function')
     throw new TypeError('streamResponse needs a web Request: with node:http, pass new Request(url, { headers })');
   if (request.method === 'HEAD') return new Response(null, { headers: HEADERS });
+  // Only this status keeps `EventSource` from asking again.
+  if (lastIdOf(request) === ENDED) return new Response(null, { status: 204, headers: HEADERS });
   const strategy = new ByteLengthQueuingStrategy({ highWaterMark: BUFFER_BYTES });
   // A browser would come back on the same connection, and the server could never close.
   const headers = isShuttingDown() ? { ...HEADERS, connection: 'close' } : HEADERS;
   return new Response(new ReadableStream(new EventWriter(request, follow, log), strategy), { headers });
+}
+
+function lastIdOf({ headers, url }: Request): string | null {
+  return headers.get('last-event-id') || new URL(url).searchParams.get('after') || null;
 }
 
 class EventWriter {
@@ -50,7 +56,7 @@ class EventWriter {
     this.#log = log;
     this.#request = request;
     this.#follow = follow;
-    this.#after = request.headers.get('last-event-id') || new URL(request.url).searchParams.get('after') || null;
+    this.#after = lastIdOf(request);
   }
 
   start(controller: ReadableStreamDefaultController<Uint8Array>): void {
@@ -87,7 +93,8 @@ class EventWriter {
         this.#after = item.id;
         // A browser remembers the id of an event without data, and dispatches nothing.
         this.#send(`id: ${item.id}\n${item.type === 'start' ? '' : `data: ${JSON.stringify(item)}\n`}\n`);
-        if (this.#room <= 0) this.#unsubscribe();
+        if (item.type === 'ended') this.#end()?.close();
+        else if (this.#room <= 0) this.#unsubscribe();
       },
       error: (error: unknown) => this.#fail(error),
       complete: () => this.#end()?.close(),

@@ -10,7 +10,8 @@ import { parseLabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, json, list, number, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
-import { change, type Feed, feed, type Operation, read } from './operation.ts';
+import type { Offsets } from '../../events/pipeline/keys/catch-up.ts';
+import { change, type Feed, feed, type Operation, type OperationHost, read } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
 
 const pipeline = text();
@@ -97,6 +98,11 @@ const operations = {
     },
   ),
 
+  catchUp: change(
+    { pipeline },
+    { inStop: 'repeats', followsPublishes: true, run: ({ pipeline }, host, signal) => catchUp(pipeline, host, signal) },
+  ),
+
   stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),
 
   states: read(
@@ -157,10 +163,14 @@ const operations = {
 
 const feeds = {
   stream: feed(
-    { pipeline, key, after: optional(text()) },
+    { pipeline, key, after: optional(text()), untilStatus: maybe(list(text())) },
     {
       subject: ({ pipeline }) => `a stream of pipeline ${pipeline}`,
-      run: ({ pipeline, key, after }, { pipelines }) => pipelines.keys.stream(pipeline, key, after),
+      run({ pipeline, key, after, untilStatus }, host) {
+        // A paused pipeline shows what it has.
+        const whole = untilStatus && { untilStatus, catchUp: () => catchUp(pipeline, host).catch(() => {}) };
+        return host.pipelines.keys.stream(pipeline, key, after, whole);
+      },
       resume: (params, { id }) => ({ ...params, after: id }),
     },
   ),
@@ -173,6 +183,11 @@ const feeds = {
     },
   ),
 };
+
+function catchUp(pipeline: string, { pipelines, allProcesses }: OperationHost, signal?: AbortSignal): Promise<Offsets> {
+  const others = async () => (await allProcesses?.gather('settledOffsets', pipeline)) ?? [];
+  return pipelines.keys.catchUp(pipeline, { others, signal });
+}
 
 export type OperationName = keyof typeof operations;
 export type FeedName = keyof typeof feeds;

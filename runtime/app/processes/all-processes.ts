@@ -51,6 +51,7 @@ function responsesOf(host: PipelinesHost, sampler: FlowSampler, measureWork: () 
         .parked(pipeline)
         .slice(0, PARKED_MAX)
         .map((one) => ({ ...one, letter: { ...one.letter, event: null } })),
+    settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
     release: (options: ReleaseOptions) => host.pipelines.release(options),
   };
 }

@@ -8,13 +8,16 @@ import { startRedis } from './redis-server.ts';
 
 const DAY_MS = 86_400_000;
 
-export async function openBullMq(concurrency: number, directory: string): Promise<JobSide> {
+export async function openBullMq(
+  { concurrency, isJob }: { readonly concurrency: number; readonly isJob?: true },
+  directory: string,
+): Promise<JobSide> {
   const server = await startRedis(directory);
   const connection = new Redis(server.port, { maxRetriesPerRequest: null });
   // Until the server listens; ioredis tries again by itself.
   connection.on('error', () => undefined);
   await connection.ping();
-  const queue = new Queue<Job>('bench', { connection, defaultJobOptions: { removeOnComplete: true } });
+  const queue = new Queue<Job>('bench', { connection, defaultJobOptions: { removeOnComplete: !isJob } });
   const worker = new Worker<Job>('bench', ({ data }) => work(data), { connection, concurrency });
   await worker.waitUntilReady();
   return {

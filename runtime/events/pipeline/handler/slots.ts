@@ -284,7 +284,7 @@ export class Slots {
       (result.znodes?.length ?? 0) +
       (result.events?.length ?? 0) +
       (result.tasks?.length ?? 0) +
-      (result.entries ? 1 : 0);
+      (result.entries || result.clearsStream ? 1 : 0);
     const isPlain = record === undefined && effects === 0 && result.replies === undefined && isHandled === undefined;
     if (isHandled !== undefined) this.#add({ type: 'done', row, result, record, isHandled }, nowMs);
     else this.#add(isPlain ? row : { type: 'done', row, result, record }, nowMs);

@@ -46,15 +46,16 @@ interface Starter {
   readonly clock: Clock;
 }
 
-/** Adds the `tasks` of what a handler has returned. @throws NonRetryableError if they are invalid */
+/** Adds the `tasks` and `stream` of what a handler has returned. @throws NonRetryableError if they are invalid */
 export function withTasks(
-  checked: CheckedResult,
+  given: CheckedResult,
   returned: unknown,
   { pipeline, handler, clock }: Starter,
   call: { readonly key: string; readonly cause: () => string; readonly lineage: Lineage | undefined },
   from: 'handler' | 'setState' = 'handler',
 ): CheckedResult {
-  const { tasks: settings } = propertiesOf(returned);
+  const { tasks: settings, stream } = propertiesOf(returned);
+  const checked = stream === null ? { ...given, result: { ...given.result, clearsStream: true as const } } : given;
   if (settings === undefined) return checked;
   const [cause, lineage] = [call.cause(), call.lineage ?? {}];
   const events = [...(checked.result.events ?? [])];

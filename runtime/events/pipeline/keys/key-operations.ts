@@ -13,13 +13,14 @@ import { type CancelSelection, checkSelection } from '../../../../core/events/sc
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
 import { type CountOptions, checkString } from '../../../../core/events/state/state-pages.ts';
-import type { StreamItem } from '../../../../core/events/streams/stream-reader.ts';
+import type { StreamEnd, StreamItem } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { countStates } from '../labels/count-states.ts';
 import { logsFor, writerOf } from '../lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
 import type { KeyStates } from '../state/key-states.ts';
 import { followStream } from '../streams/follow-stream.ts';
+import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
 import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
 
@@ -62,9 +63,24 @@ export class KeyOperations {
   }
 
   /** @internal See `Runtime.stream`. */
-  stream(pipeline: string, key: string, after: string | null): Observable<StreamItem> {
+  stream(
+    pipeline: string,
+    key: string,
+    after: string | null,
+    whole?: Parameters<typeof followStream>[4],
+  ): Observable<StreamItem | StreamEnd> {
     checkString(key, 'key');
-    return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock);
+    return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock, whole);
+  }
+
+  /** See `Runtime.catchUp`. */
+  async catchUp(pipeline: string, options: CatchUpOptions): Promise<Offsets> {
+    return await catchUp(this.#running, pipeline, options);
+  }
+
+  /** Up to where this process has settled its partitions. */
+  async settledOffsets(pipeline: string): Promise<Offsets> {
+    return await ownOffsets(this.#running, pipeline, 'unsettled');
   }
 
   /** See `Runtime.timeline`. */

@@ -6,6 +6,7 @@ import {
   batchName,
   batchText,
   type ChunkPosition,
+  CLEARED,
   lastSequence,
   openSpans,
   SEQUENCES_PER_MS,
@@ -67,6 +68,14 @@ export class StreamWriter {
     return span === null ? 0 : this.#append(task, { type: 'reset', lines: JSON.stringify(span.kept ?? null) }, draft);
   }
 
+  /** Voids all chunks of a key. They expire before this mark does. */
+  clear({ key, partition: home }: { readonly key: string; readonly partition: number }, draft: Draft): void {
+    const hasChunks = this.#intake.store.mirror.read((records) => lastSequence(records, key)) > 0;
+    const expiresMs = Math.ceil(draft.nowMs + 2 * STREAM_KEEP_MS);
+    if (hasChunks)
+      this.#append({ key, home, id: CLEARED, name: null }, { type: 'reset', lines: 'null' }, draft, expiresMs);
+  }
+
   /** Most tasks write nothing and succeed unobserved. They store nothing here. */
   end(task: StoredTask, how: TaskEnd['type'], draft: Draft): void {
     const { key, id, home: partition, request } = task;
@@ -94,7 +103,12 @@ export class StreamWriter {
     }
   }
 
-  #append({ key, id, name, home }: StoredTask, batch: Omit<Batch, 'task'>, draft: Draft, expiresMs = NEVER): number {
+  #append(
+    { key, id, name, home }: Pick<StoredTask, 'key' | 'id' | 'home'> & { readonly name: string | null },
+    batch: Omit<Batch, 'task'>,
+    draft: Draft,
+    expiresMs = NEVER,
+  ): number {
     const stored = this.#intake.store.mirror.read((records) => lastSequence(records, key));
     const sequence = Math.max(stored + 1, this.#lastSequence + 1, Math.floor(draft.nowMs) * SEQUENCES_PER_MS);
     const text = batchText({ task: name, ...batch });

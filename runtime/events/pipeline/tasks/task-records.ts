@@ -77,7 +77,7 @@ export class TaskRecords implements CommitPart {
   }
 
   countOf({ result }: Commit): number {
-    let count = 0;
+    let count = result.clearsStream ? 1 : 0;
     for (const { task, imported } of result.tasks ?? []) {
       count += 3 + valueRecordsOf((task?.data.length ?? 0) + (imported?.value.length ?? 0));
       if (imported?.lines) count += 2 + valueRecordsOf(imported.lines.length);
@@ -85,7 +85,8 @@ export class TaskRecords implements CommitPart {
     return count;
   }
 
-  addRecords({ events, result: { tasks } }: Commit, draft: Draft): void {
+  addRecords({ events, result: { tasks, clearsStream } }: Commit, draft: Draft): void {
+    if (clearsStream) this.streams.clear(addressOf(events), draft);
     for (const change of tasks ?? []) this.#change(addressOf(events), change, draft);
   }
 
