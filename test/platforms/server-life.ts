@@ -1,6 +1,7 @@
 /**
  * `server-life.js FRAMEWORK`, in an installed project: edits it under its dev server, builds it beside a running server, runs the build,
- * builds again, and stops it in the middle of a step. The new code must run, and no step may be lost or repeated.
+ * builds again, and stops it under load, in the middle of a step. The new code must run, no accepted request may fail, and no step may
+ * be lost or repeated.
  */
 
 import assert from 'node:assert/strict';
@@ -26,6 +27,7 @@ const env = {
   HOST: '127.0.0.1',
   HOSTNAME: '127.0.0.1',
   PORT: '3000',
+  ACCEPTED: resolve('../accepted'),
   ADMIN_TOKEN: 'secret',
   NEXT_TELEMETRY_DISABLED: '1',
 };
@@ -73,14 +75,14 @@ async function ended(child: ChildProcess, withinMs = 120_000): Promise<number | 
   return child.exitCode;
 }
 
-/** The item `slow` is packed only two seconds after a SIGTERM was announced, when a framework that does not wait has exited. */
+/** The item `slow` is packed only five seconds after a SIGTERM was announced, when a framework that does not wait has exited. */
 function edit(version: string): void {
   const code = `import { appendFileSync, readFileSync } from 'node:fs';
     import { setTimeout as pause } from 'node:timers/promises';
     export async function pack(item: string): Promise<string> {
       appendFileSync('${STEPS}', item + '\\n');
       while (item === 'slow' && !readFileSync('${STEPS}', 'utf8').includes('SIGTERM')) await pause(50);
-      if (item === 'slow') await pause(2000);
+      if (item === 'slow') await pause(5000);
       return '${version}';
     }`;
   writeFileSync(join(lib, 'warehouse.ts'), code);
@@ -115,7 +117,7 @@ async function checkPage(): Promise<void> {
   }
   const post = {
     method: 'POST',
-    body: '{}',
+    body: '{"pipeline":"order"}',
     headers: {
       ...headers,
       origin: ORIGIN,
@@ -124,7 +126,7 @@ async function checkPage(): Promise<void> {
       'content-type': 'application/json',
     },
   };
-  assert.match(await (await fetch(`${address}/api/status`, post)).text(), /"name":"order"/);
+  assert.match(await (await fetch(`${address}/api/runtime.statusOf`, post)).text(), /"name":"order"/);
 }
 
 async function untilUp(child: ChildProcess): Promise<ChildProcess> {
@@ -137,18 +139,47 @@ async function untilUp(child: ChildProcess): Promise<ChildProcess> {
 }
 
 /** A traced build runs outside the project, where it cannot find the project's packages. */
-async function deploy(name: string): Promise<ChildProcess> {
+async function deploy(name: string, command = server.serve): Promise<ChildProcess> {
   const folder = resolve(server.isTraced ? '..' : '.', name);
   cpSync(server.output, folder, { recursive: true, verbatimSymlinks: true });
   assert.ok(!existsSync(join(folder, 'data')), 'the build has a copy of the data');
   for (const [file, text] of Object.entries(BESIDE_THE_BUILD)) writeFileSync(join(folder, file), text);
-  const child = await untilUp(launch(server.serve, folder));
+  const child = await untilUp(launch(command, folder));
   await eventually(() => linesOf(AUDIT).includes(folder));
   return child;
 }
 
 async function build(command: string): Promise<void> {
   assert.equal(await ended(launch(command), 600_000), 0);
+}
+
+/** Clients keep sending until the server refuses them, and one reads a stream. The first waits longer than an idle app stays. */
+async function stopUnderLoad(child: ChildProcess, signal: () => void): Promise<void> {
+  writeFileSync(env.ACCEPTED, '');
+  const answered = new Set<string>();
+  const stream = await fetch(`${ORIGIN}/progress`);
+  assert.equal(stream.headers.get('content-type'), 'text/event-stream');
+  const streamed = stream.text();
+  const clients = [3000, 300, 200, 100, 50, 20, 10, 0].map(async (ms) => {
+    for (let count = 0; ; count++) {
+      const id = `load-${child.pid}-${ms}-${count}`;
+      const headers = { 'content-type': 'application/json', connection: 'close' };
+      const post = { method: 'POST', headers, body: JSON.stringify({ id, item: id, ms }) };
+      const text = await fetch(`${ORIGIN}/late`, post).then((response) => response.text(), String);
+      if (!text.includes('"parcel"')) return;
+      answered.add(id);
+    }
+  });
+  await eventually(() => answered.size >= 30);
+  const before = answered.size;
+  signal();
+  await Promise.all([ended(child), ...clients]);
+  assert.deepEqual(
+    linesOf(env.ACCEPTED).filter((id) => !answered.has(id)),
+    [],
+  );
+  assert.match(await streamed, /^retry: /);
+  console.log(`all ${answered.size} accepted requests were answered, ${answered.size - before} after the signal`);
 }
 
 edit('v1');
@@ -161,7 +192,7 @@ assert.equal(await order('beside-dev'), 'v2');
 killGroup(dev);
 await ended(dev);
 
-const first = await deploy('release-1');
+const first = await deploy('release-1', server.serveForSteps);
 edit('v3');
 await build(server.builds[1]);
 assert.equal(await order('beside-server'), 'v2');
@@ -172,15 +203,27 @@ const slow = assert.rejects(order('slow', caller.signal), { name: 'AbortError' }
 await eventually(() => linesOf(STEPS).includes('slow'));
 caller.abort();
 await slow;
-first.kill('SIGTERM');
-writeFileSync(STEPS, 'SIGTERM\n', { flag: 'a' });
+const stopFirst = (): void => {
+  first.kill('SIGTERM');
+  writeFileSync(STEPS, 'SIGTERM\n', { flag: 'a' });
+};
+if (server.serveForSteps === undefined) await stopUnderLoad(first, stopFirst);
+else stopFirst();
 await ended(first);
 
 const second = await deploy('release-2');
 assert.deepEqual([await order('slow'), await order('beside-dev'), await order('last')], ['v2', 'v2', 'v3']);
-second.kill('SIGTERM');
-await ended(second);
-const steps = linesOf(STEPS).filter((id) => !id.startsWith('edit-'));
+await stopUnderLoad(second, () => second.kill('SIGTERM'));
+if (server.serveCluster !== undefined) {
+  const third = await deploy('release-3', server.serveCluster);
+  await stopUnderLoad(third, () => third.kill('SIGTERM'));
+  const fourth = await deploy('release-4', server.serveCluster);
+  // Ctrl-C signals the whole group.
+  await stopUnderLoad(fourth, () => process.kill(-Number(fourth.pid), 'SIGINT'));
+}
+const loaded = linesOf(STEPS).filter((id) => id.startsWith('load-'));
+assert.equal(new Set(loaded).size, loaded.length);
+const steps = linesOf(STEPS).filter((id) => !/^(edit|load)-/.test(id));
 assert.deepEqual(steps, ['first', 'beside-dev', 'beside-server', 'slow', 'SIGTERM', 'last']);
 assert.doesNotMatch(output, /libsql|ExperimentalWarning: SQLite|Module not found|Critical dependency/);
 process.exit();
