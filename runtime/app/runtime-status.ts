@@ -28,6 +28,8 @@ export interface RuntimeStatus {
   readonly processes?: readonly ProcessStatus[];
   /** Partitions that are stopped or have lost offsets. Absent if all are healthy. */
   readonly damaged?: readonly DamagedPartition[];
+  /** Present while a process without pipelines stores events for a worker that is away. */
+  readonly awaitsWorker?: true;
   /** What removed or changed pipelines have left behind. Absent if nothing. */
   readonly leftBehind?: readonly Mismatch[];
   /** The disk of the data directory. Absent unless the event log has files there. */

@@ -448,6 +448,7 @@ export class Runtime extends Operations {
       pipelines: { ...rest, pipelines: pipelines.map((one) => withAllWork(one, processes)), topics },
       ...(isHere(ensemble) ? {} : { processes }),
       ...(damaged.length === 0 ? {} : { damaged }),
+      ...(this.awaitsWorker && this.#hasWorkersData ? { awaitsWorker: true } : {}),
       ...(leftBehind.length === 0 ? {} : { leftBehind }),
       ...(this.#backup === undefined ? {} : { backup: this.#backup.status }),
       plugins: (await this.#pipelines?.health()) ?? [],
@@ -632,7 +633,9 @@ export class Runtime extends Operations {
       import('../kit/bus/control.ts'),
     ]);
     if (!wantsPipelines) this.#otherPipelines = whole.pipelines;
-    const idle = this.#onClaim ? standInConfig(whole) : { ...whole, propagator: null, topics: {}, pipelines: [] };
+    const idle = this.#onClaim
+      ? await standInConfig(loaded)
+      : { ...whole, propagator: null, topics: {}, pipelines: [] };
     const config = wantsPipelines ? whole : idle;
     const eventLog: EventLogAccess = {
       topic: async (name, ...asked) => {

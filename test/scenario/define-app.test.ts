@@ -342,6 +342,7 @@ t('testTopology takes the handlers of an app, with durable topics and the option
 t('a stream that cannot be read ends with an error event, and the page works behind a body parser', async () => {
   const app = define({ handlers: [visits('one')] });
   assert.match(await app.streamResponse('typo', 'ada', new Request('http://localhost/')).text(), 'event: error\n');
+  assert.match(lines.join('\n'), 'cannot read its stream: there is no pipeline typo');
   const body = '{"pipeline":"visits","key":"ada"}';
   const headers = { 'content-type': 'application/json', 'content-length': String(body.length) };
   const consumed = () => new Request('http://localhost/api/runtime.stateOf', { method: 'POST', headers });

@@ -56,6 +56,7 @@ export function formatStatus(status: RuntimeStatus): string {
     ...formatDisk(status),
     ...formatBackup(status),
     ...formatDamage(damaged),
+    ...(status.awaitsWorker ? ['', 'no process runs the pipelines: events are stored until a worker joins'] : []),
     ...(leftBehind.length === 0 ? [] : ['', ...leftBehind.map(textOfMismatch)]),
     ...(plugins.length === 0
       ? []

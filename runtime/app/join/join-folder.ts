@@ -2,7 +2,8 @@
  * The folder in a data directory through which its processes find each other. Only their user can open it.
  *
  *     .join/owner                  the owner's socket, with the HTTP API
- *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them, and 0 comes last
+ *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them
+ *     .join/guest--<time>-<random> the same for a guest that goes last
  *     .join/threadkeeper.lock.<n>  held during a takeover, and while a guest checks new ports
  *
  * The kernel accepts connections for a frozen process, and refuses them for a dead one, in any container. So a socket shows
@@ -23,14 +24,14 @@ import { sharedNs } from '../../kit/clock.ts';
 export const JOIN_FOLDER = '.join';
 const GUEST = 'guest-';
 const IS_WINDOWS = process.platform === 'win32';
-/** The system cuts the path of a socket after about 104 bytes, and a guest's name takes 22. */
+/** The system cuts the path of a socket after about 104 bytes, and a guest's name takes 23. */
 const FOLDER_BYTES_MAX = 80;
 
 /** `last`: a guest that takes over only if no other does. */
 export type Rank = 'newest' | 'last';
 
 /** The place between the two ranks. */
-export const BEFORE_THE_LAST = { name: `${GUEST}0000000001` };
+export const BEFORE_THE_LAST = { name: `${GUEST}0` };
 
 /** A guest's place in the queue. */
 export interface Ticket {
@@ -65,8 +66,8 @@ export class JoinFolder {
   }
 
   async takeTicket(rank: Rank = 'newest'): Promise<Ticket> {
-    const time = rank === 'last' ? 0n : sharedNs() / 1000n;
-    const name = `${GUEST}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex')}`;
+    const time = sharedNs() / 1000n;
+    const name = `${GUEST}${rank === 'last' ? '-' : ''}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex')}`;
     const server = net.createServer((socket) => socket.destroy());
     await listen(server, { path: this.#socketOf(name), exclusive: true });
     if (IS_WINDOWS) fs.writeFileSync(join(this.path, name), '');

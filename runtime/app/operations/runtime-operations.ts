@@ -238,7 +238,7 @@ export abstract class Operations {
   /**
    * Responds to a browser's `EventSource` with a key's stream: one server-sent event for each chunk, as JSON. It continues after the
    * request's `Last-Event-ID`, or else its query parameter `after`. Check first that the user may read this key.
-   * @throws RangeError like `stream`. With a remote runtime, the response's body fails instead
+   * @throws RangeError like `stream`. An app or a remote runtime logs it instead, and ends the response with an `error` event
    *
    * @example
    * import { defineHandler } from 'threadkeeper/plugin';

@@ -74,6 +74,7 @@ export function worstFirst(findings: Finding[]): readonly Finding[] {
 export function findingsOfProcess(status: RuntimeStatus): Finding[] {
   const { connection, replicas, processes = [], plugins, leftBehind = [] } = status;
   const findings: Finding[] = [];
+  if (status.awaitsWorker) findings.push(bad('No worker', 'no process runs the pipelines', 'Start the worker.'));
   const serving = replicas.filter(({ role }) => role.active).length;
   if (connection?.server === null) {
     findings.push(bad('Not connected', `the process ${describeConnection(connection)}`));

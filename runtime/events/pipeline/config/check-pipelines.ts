@@ -153,7 +153,7 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const topics = neededTopics(config).flatMap(({ name, pipeline, propagator: step, purpose }) => {
     const propagator = propagators.get(step) ?? null;
     const wanted = checked.flatMap((one) => (one.config.topic === name && one.handler?.keepHandledMs) || []);
-    const defaults = wanted.length === 0 ? undefined : { keepHandledMs: Math.max(...wanted) };
+    const defaults = wanted.length === 0 ? config.topics[name]?.defaults : { keepHandledMs: Math.max(...wanted) };
     return propagator === null
       ? []
       : { name, pipeline: pipeline?.name ?? null, use: step.use, propagator, purpose, defaults };

@@ -216,6 +216,8 @@ export interface TopicConfig {
   readonly propagator: StepConfig;
   /** Where the configuration names that propagator. */
   readonly key: string;
+  /** @internal What handlers that run in another process want for a new topic. */
+  readonly defaults?: { readonly keepHandledMs: number } | undefined;
 }
 
 /** Keeps the place of a step or plugin that the configuration does not name: that is a problem of its own, and nothing is loaded. */
