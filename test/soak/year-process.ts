@@ -163,8 +163,15 @@ for (let month = 1; month <= MONTHS; month += 1) {
   months.push(await liveMonth(month));
   if (MONTHS >= 4 && month === Math.floor(MONTHS / 2)) await burst();
 }
-for (let quiet = 0; quiet < 20; quiet += 1) await liveDay(0);
-console.log(`after 20 quiet days: disk ${mib(bytesIn('data'))} MiB; ${accepted} events were acknowledged`);
+// On a busy machine, expiry and compaction take more than the real seconds of a few days.
+const [busyDays, restBytes] = [day, (months.at(-1)?.disk ?? 0) / 4];
+while (day < busyDays + 20 || bytesIn('data') > restBytes) {
+  assert.ok(day < busyDays + 300, `a quiet app keeps ${mib(bytesIn('data'))} MiB`);
+  await liveDay(0);
+}
+console.log(
+  `after ${day - busyDays} quiet days: disk ${mib(bytesIn('data'))} MiB; ${accepted} events were acknowledged`,
+);
 assert.deepEqual([...open], [], 'acknowledged runs have not ended');
 assert.equal(await app.stateOf('tally', 'days'), tallied);
 assert.deepEqual(await app.deadLetters(), []);
