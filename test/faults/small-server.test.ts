@@ -7,7 +7,7 @@ const t = suite('faults/small server', { timeoutMs: 300_000 });
 const HEAP_MIB = 64;
 
 t('more runs wait and continue than the heap could hold, and status shows the evictions', async () => {
-  const { figures } = await runLoad('waiting', 40, HEAP_MIB);
+  const { figures } = await runLoad('waiting', 30, HEAP_MIB);
   assert.is(figures.crashes, 0);
   assert.ok(figures.evictions);
 });

@@ -8,6 +8,7 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { clearInterval, setInterval } from 'node:timers';
+import { getHeapStatistics } from 'node:v8';
 import { HIGH_USE } from '../../../../core/kit/memory-budget.ts';
 import { preciseMs } from '../../../kit/clock.ts';
 import { collectGarbage } from '../../../kit/large-garbage.ts';
@@ -21,6 +22,8 @@ const FULL_USE = 0.8;
 const LOOK_MS = 500;
 /** Forced collections take at most one part in so many of the time. */
 const COLLECT_RATIO = 50;
+/** Of a container that is getting full: so much new garbage is worth a collection. */
+const GARBAGE_SHARE = 0.1;
 const SHOWN_MS = 60_000;
 
 export class MemoryWatch {
@@ -32,6 +35,7 @@ export class MemoryWatch {
   #asked = { atMs: -1, isFull: false };
   #hasHeldWork = false;
   #collectAtMs = 0;
+  #aliveBytes = 0;
   #evicted = { count: threadBudget.evictions, atMs: -Infinity };
 
   /** @param directory  of the stores of keys */
@@ -46,7 +50,9 @@ export class MemoryWatch {
 
   get use(): MemoryUse {
     const use = memoryUse();
-    if (use.share > HIGH_USE) this.#writeFile();
+    if (use.share <= HIGH_USE) return use;
+    this.#writeFile();
+    if (use.of === 'container') this.#limitGarbage(GARBAGE_SHARE * use.limitBytes);
     return use;
   }
 
@@ -69,12 +75,21 @@ export class MemoryWatch {
     const nowMs = preciseMs();
     this.budget.trim();
     if (this.budget.evictions !== this.#evicted.count) this.#evicted = { count: this.budget.evictions, atMs: nowMs };
-    // Work that waits makes no garbage, so V8 would not collect. Nor does it know when the container is full.
+    // Work that waits makes no garbage, so V8 would not collect.
     if (this.use.share > FULL_USE && this.#hasHeldWork && nowMs >= this.#collectAtMs) {
       collectGarbage();
       this.#collectAtMs = nowMs + COLLECT_RATIO * (preciseMs() - nowMs);
     }
     this.#hasHeldWork = false;
+  }
+
+  /** V8 does not know how full the container is, and would let garbage grow up to the heap's limit. */
+  #limitGarbage(bytesMax: number): void {
+    const bytes = allocatedBytes();
+    this.#aliveBytes = Math.min(this.#aliveBytes, bytes);
+    if (bytes - this.#aliveBytes < bytesMax) return;
+    collectGarbage();
+    this.#aliveBytes = allocatedBytes();
   }
 
   #writeFile(): void {
@@ -90,6 +105,11 @@ export class MemoryWatch {
     attempt(() => mkdirSync(dirname(path), { recursive: true, mode: 0o700 }));
     attempt(() => writeFileSync(path, String(process.pid), { mode: 0o600 }));
   }
+}
+
+function allocatedBytes(): number {
+  const heap = getHeapStatistics();
+  return heap.used_heap_size + heap.external_memory;
 }
 
 /** Processes may share the directory. In a container, each start has the same id. */
