@@ -61,7 +61,8 @@ for (const propagator of ['log', 'memory']) {
     assert.equal([await stateOf('a'), rig.status.tasks?.running, rig.status.running], [['event'], 1, 0]);
     await clock.advance(60_000);
     assert.equal(await stateOf('a'), ['event', 'job: done']);
-    assert.equal(rig.status.tasks, { running: 0, waiting: 0, ended: 0, retried: 0, failed: 0, reason: null });
+    const times = { calls: 1, callsMs: 1000, callMs: 1000 };
+    assert.equal(rig.status.tasks, { running: 0, waiting: 0, ended: 0, retried: 0, failed: 0, reason: null, ...times });
   });
 }
 
