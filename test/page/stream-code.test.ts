@@ -3,7 +3,7 @@
 import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
 import { pipeline } from 'node:stream/promises';
-import { defineWorkflow } from '../../plugins/workflow/index.ts';
+import { defineWorkflow, runsOf } from '../../plugins/workflow/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { readPage } from '../support/page-files.ts';
@@ -35,7 +35,7 @@ const chat = defineWorkflow({
   },
 });
 
-t('the answer survives a retry, later steps, and a proxy that responds with 502', async () => {
+async function followAnswer(source: 'key' | 'run'): Promise<void> {
   const { runtime } = await servePage({
     propagator: 'log',
     pipelines: [{ name: 'chat', topic: 'chat', handler: chat }],
@@ -48,7 +48,10 @@ t('the answer survives a retry, later steps, and a proxy that responds with 502'
     const request = new Request(`http://127.0.0.1${url}`, {
       headers: { 'last-event-id': String(headers['last-event-id'] ?? '') },
     });
-    const sent = runtime.streamResponse('chat', 'ada', request);
+    const sent =
+      source === 'run'
+        ? runsOf(runtime, chat).streamResponse('ada', request)
+        : runtime.streamResponse('chat', 'ada', request);
     pipeline(sent.body ?? [], response.writeHead(sent.status, Object.fromEntries(sent.headers))).catch(() => {});
   });
   const [port] = await findFreePorts(1);
@@ -69,12 +72,21 @@ t('the answer survives a retry, later steps, and a proxy that responds with 502'
     await ended;
     proxy.isUp = true;
     await shows('Hello. Tea is ready. Ada');
+    if (source === 'run') {
+      await page.reload();
+      await shows('Hello. Tea is ready. Ada');
+    }
     assert.is(await page.locator('#answer').textContent(), 'Hello. Tea is ready. Ada');
   } finally {
     await looking.end();
     server.close();
     await runtime.close();
   }
-});
+}
+
+for (const source of ['key', 'run'] as const)
+  t(`the answer in a ${source}'s stream survives a retry, later steps, and a proxy that responds with 502`, () =>
+    followAnswer(source),
+  );
 
 t.run();

@@ -1,6 +1,8 @@
 /** `threadkeeper events runs`, and a run in `events timeline`. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { propertiesOf } from '../../core/kit/properties.ts';
+import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { orderRuns, placeOrders, tripRuns } from '../page/order-runs.ts';
 import { eventually } from '../support/eventually.ts';
@@ -13,6 +15,8 @@ import { typeCommand } from '../support/typed-commands.ts';
 const t = suite('scenario/cli runs', { timeoutMs: 120_000 });
 const { carrier, pipeline } = orderRuns();
 const trips = tripRuns();
+const mailer = { isUp: false };
+const mail = defineJob({ name: 'mail', retry: { attempts: 1 }, run: async () => assert.ok(mailer.isUp, 'no mailer') });
 let [clientPort, metricsPort] = [0, 0];
 let app: Runtime;
 
@@ -29,7 +33,12 @@ const json = async (line: string) => JSON.parse(await output(`${line} --json`));
 t.before(async () => {
   [clientPort = 0, metricsPort = 0] = await findFreePorts(2);
   const ensemble = { clientPort, metricsPort, replicas: 1, inMemory: true };
-  const pipelines = [pipeline, ...trips.pipelines, { name: 'carts', topic: 'items', handler: customer }];
+  const pipelines = [
+    pipeline,
+    ...trips.pipelines,
+    { name: 'mail', topic: 'mail', handler: mail },
+    { name: 'carts', topic: 'items', handler: customer },
+  ];
   app = await start({ config: { ensemble, propagator: 'log', timeline: { keepMs: 3_600_000 }, pipelines }, log() {} });
   const many = Object.fromEntries(Array.from({ length: 101 }, (_, at) => [`us/${at}`, 'carrier'] as const));
   await placeOrders(app, { 'eu/1': 'approval', 'eu/2': 'carrier', 'eu/3': 'carrier', 'eu/4': 'refused', ...many });
@@ -167,6 +176,20 @@ t('held runs show with their cause and stack, and you can cancel or retry them',
     [trips.airline.refunded.sort(), (await app.statusOf('trips')).heldKeys],
     [['a/1', 'a/2', 'b/1'], undefined],
   );
+});
+
+t('you can retry a failed job, and cancel a delayed one while its queue is paused', async () => {
+  const jobs = runsOf(app, mail);
+  const counts = (wanted: object) => eventually(async () => isDeepStrictEqual(await json('runs count mail'), wanted));
+  await jobs.start(null, { key: 'now' });
+  await jobs.start(null, { key: 'later', delayMs: 3_600_000 });
+  await counts({ failed: 1, running: 1 });
+  await jobs.pause();
+  assert.is((await json('runs cancel mail --status running --yes')).cancelled, 1);
+  await jobs.resume();
+  mailer.isUp = true;
+  assert.is((await json('runs retry mail --problems')).retried, 1);
+  await counts({ cancelled: 1, done: 1 });
 });
 
 t.run();

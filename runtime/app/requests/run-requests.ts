@@ -78,7 +78,7 @@ export const RUN_REQUESTS = {
     'read',
     { pipeline, to: oneOf(['retry', 'cancel']), ...FILTER, ...page },
     async ({ pipeline, to, prefix, after, limit, ...given }, { host }) => {
-      const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs() + 1) };
+      const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs()) };
       const where = {
         ...(filter.status !== null && { status: filter.status }),
         ...(to === 'retry' && { problem: true as const }),

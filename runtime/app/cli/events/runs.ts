@@ -95,7 +95,7 @@ export async function cancelRuns(
     if (!key && !prefix && !all && !(status && prefix === undefined))
       throw new UsageError('choose the runs with --key, --prefix, --status or --all');
     // A key may get another run while you read the question.
-    const filter = { pipeline, status, untilMs: wallMs() + 1 };
+    const filter = { pipeline, status, untilMs: key ? null : wallMs() };
     const keys = key ? [key] : [];
     for await (const run of key ? [] : runsOf(client, pipeline, flags)) if (run.canCancel) keys.push(run.key);
     const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'} of ${pipeline}`;
