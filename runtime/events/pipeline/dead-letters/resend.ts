@@ -116,7 +116,13 @@ export class Resender {
       (this.#to ?? topic) === topic && staysOpen(replyId) ? replyId : [],
     );
     if (this.#discards || ids.length === 0 || store === undefined) return [];
-    return await store.query(() => store.mirror.read((records) => ids.flatMap((id) => reopening(records, id))));
+    const all = await store.query(() => store.mirror.read((records) => ids.map((id) => reopening(records, id))));
+    const { length } = all.filter((records) => records.length === 0);
+    if (length > 0)
+      this.#parts.seams.log.warn(
+        `${length} redriven requests have no caller any more, as after a cancel or a fallback: check their effects`,
+      );
+    return all.flat();
   }
 
   async #route(letters: readonly DeadLetter[], found: readonly Delivery[]) {

@@ -223,6 +223,9 @@ t('onExhausted throw allows a fallback, with the original code among the causes'
     await call('b', 'bank', due, options).catch(({ cause }) => cause.code),
   ]);
   assert.equal(await ask(), ['EDOWN', 'EDOWN']);
+  await topology.advance(HOUR);
+  await topology.redrive('bank');
+  assert.match(log(), /1 redriven requests have no caller any more/);
 });
 
 t('a child that fails gives its code, and knows its parent', async () => {
