@@ -92,7 +92,9 @@ export interface WorkflowDefinition<Topic extends TopicRef = string, Options = u
 
 /** A workflow or a job: a handler's plugin, with what `runsOf` needs. */
 export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
-  readonly runs?: Pick<Workflow, 'input' | 'isJob'> & {
+  readonly runs?: {
+    readonly input: StandardSchema | undefined;
+    readonly isJob: true | undefined;
     /** Only for the compiler. */
     readonly types?: { readonly data: Data; readonly result: Result };
   };

@@ -27,8 +27,6 @@ const CANCEL_WAIT_MS = 2000;
 /** `result` asks again after this time, and after a pause if the worker is away. */
 const ASK = { againMs: 3_600_000, pauseMs: 250 };
 
-type Ending = (typeof ENDS)[number];
-
 /** What `runsOf` needs. An app, any other runtime and a test topology have it. */
 export interface RunsRuntime {
   publish(topic: TopicRef, event: EventInit): Promise<void>;
@@ -269,7 +267,7 @@ export class Runs<Data = unknown, Result = unknown> {
   }
 
   /** Emits what the run's steps `write`, from its start, and last its status. Then it completes. */
-  stream<Chunk = unknown>(key: string): Observable<StreamChunk<Chunk> | StreamEnd<Ending>> {
+  stream<Chunk = unknown>(key: string): Observable<StreamChunk<Chunk> | StreamEnd<'done' | 'failed' | 'cancelled'>> {
     // `Chunk` is the caller's claim about the JSON.
     return this.#runtime.stream(this.#pipeline, key, { untilStatus: ENDS }) as Observable<never>;
   }
