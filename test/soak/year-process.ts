@@ -11,7 +11,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineApp } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
-import { defineWorkflow } from 'threadkeeper/workflow';
+import { defineJob, defineWorkflow } from 'threadkeeper/workflow';
 import { hasCode } from '../../core/kit/errors.ts';
 import { runInit } from '../../runtime/app/cli/init.ts';
 import { bytesIn } from '../support/folder-bytes.ts';
@@ -30,15 +30,11 @@ const mib = (bytes: number): string => (bytes / 2 ** 20).toFixed(1).padStart(8);
 const open = new Set<unknown>();
 let [day, accepted, refused, tallied] = [0, 0, 0, 0];
 
-const job = defineWorkflow({
+const job = defineJob({
   name: 'job',
-  startOn: 'start',
-  concurrency: 10,
-  async run({ partitionkey, data }, { step }) {
-    await step('run', () => {
-      open.delete(partitionkey);
-      return text(data === 'large' ? BURST_BYTES : 200);
-    });
+  run({ partitionkey, data }) {
+    open.delete(partitionkey);
+    return text(data === 'large' ? BURST_BYTES : 200);
   },
 });
 
