@@ -31,6 +31,6 @@ export function checkStopMark(files: FileSystem, place: HistoryDirectories, { pa
   const reached = Number(readSmallFile(files, stopMarkPath(place))?.toString());
   if (!Number.isSafeInteger(reached) || zxid >= reached) return;
   const lost = `it ends at ${formatZxid(zxid)}, but had reached ${formatZxid(toZxid(reached))} at the last stop`;
-  const wayOut = `delete ${stopMarkPath(place)}: pipelines keep their state, but the last changes of znodes are lost`;
+  const wayOut = `delete ${stopMarkPath(place)}: pipelines keep their state, but the last changes of znodes are lost, so generators and pipelines without state may repeat events, and emit them again`;
   throw new LogCorruptionError(path, offset, `${lost}. To start without a backup, ${wayOut}`);
 }
