@@ -126,6 +126,33 @@ t('accepted work waits before it uses up the reserve, says why, can be erased, a
   assert.equal(ran, ['k1']);
 });
 
+t('a handler or a step that publishes waits for space, and uses no attempt', async () => {
+  const refusals = { plain: 0, flow: 0 };
+  const send = (partitionkey: keyof typeof refusals): Promise<void> =>
+    runtime.publish('counts', { type: 'sent', partitionkey }).catch((error: unknown) => {
+      refusals[partitionkey] += 1;
+      throw error;
+    });
+  const retry = { attempts: 1 };
+  const flow = defineWorkflow({
+    name: 'flow',
+    startOn: 'numbered',
+    run: (_, { step }) => step('send', () => send('flow'), retry),
+  });
+  const senders = [
+    { name: 'plain', topic: 'in', handler: { use: () => send('plain'), retry } },
+    { name: 'flow', topic: 'in', handler: flow },
+  ];
+  const runtime = await begin({ pipelines: [COUNTER, ...senders] });
+  for (const { name } of senders) await runtime.pause(name);
+  await runtime.publish('in', numbered(0, 1, 1));
+  await reach(runtime, 'full');
+  for (const { name } of senders) await runtime.resume(name);
+  await eventually(() => refusals.plain > 1 && refusals.flow > 1);
+  await reach(runtime, 'ok');
+  for (const { name } of senders) await eventually(async () => (await runtime.stateOf('counter', name)) === 1);
+});
+
 t('few tasks run at once while the disk has little room for their results', async () => {
   const ends: (() => void)[] = [];
   const handler = defineWorkflow({
@@ -197,6 +224,27 @@ t("a definition's keepHandledMs applies only to a topic that it creates, and the
   const runtime = await begin({ topics: { chosen: { keepHandledMs: null } }, pipelines });
   const found = await Promise.all(names.map(async (name) => (await topicOf(runtime, name)).settings.keepHandledMs));
   assert.equal(found, [undefined, 5000, null]);
+});
+
+t('dead letters that a pipeline reads get no default keepHandledMs, only their own', async () => {
+  const job = defineHandler({ name: 'job', keepHandledMs: 5000, create: () => ({ handle: () => {} }) });
+  const defaults = [
+    { name: 'inherited', options: { keepHandledMs: 5000 }, handler: () => {} },
+    { name: 'defined', options: {}, handler: job },
+  ];
+  for (const { name, options, handler } of defaults) {
+    const names = [`${name}.dead-letters`, `${name}-failed`, `${name}-own.dead-letters`, `${name}-events`] as const;
+    const runtime = await begin({
+      propagator: { use: 'log', options },
+      topics: { [names[2]]: { keepHandledMs: 7000 } },
+      pipelines: [
+        { name, topic: name, handler: { use: () => {}, deadLetter: { topic: names[1] } } },
+        ...names.map((topic, at) => ({ name: `${name}-alert-${at}`, topic, handler })),
+      ],
+    });
+    const found = names.map(async (topic) => (await topicOf(runtime, topic)).settings.keepHandledMs ?? null);
+    assert.equal(await Promise.all(found), [null, null, 7000, 5000]);
+  }
 });
 
 t.run();

@@ -8,6 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { fieldOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
+import { deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { stepOf } from '../../events/pipeline/config/inline-plugin.ts';
 import type { StepConfig, TopicConfig } from '../../events/pipeline/config/pipeline-config.ts';
@@ -37,6 +38,9 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     problems.push({ key, expected, found: propagator.use === use ? `${use} with other options` : propagator.use });
   }
   let { propagator } = chosen;
+  // A pipeline that only reports dead letters would have "handled" them, while they still wait for a person.
+  if (named === undefined && fieldOf(propagator.options, 'keepHandledMs') != null && hasDeadLetters(name, sections))
+    propagator = { ...propagator, options: withValue(propagator.options, ['keepHandledMs'], null) };
   for (const [option, value] of Object.entries(options)) {
     const [key, found] = [`topics.${name}.${option}`, JSON.stringify(value)];
     const { path, wanted } = translate(use, option, value);
@@ -52,6 +56,14 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     } else propagator = { ...propagator, options: withValue(propagator.options, path, wanted) };
   }
   return { key: chosen.key, propagator };
+}
+
+function hasDeadLetters(topic: string, { pipelines }: Sections): boolean {
+  const settings = (pipelines ?? []).flatMap(({ handler, handling }) => [handler, handling]);
+  return (
+    topic.endsWith(deadLetterTopicOf('')) ||
+    settings.some((one) => fieldOf(fieldOf(one, 'deadLetter'), 'topic') === topic)
+  );
 }
 
 /** Where a topic's option belongs in the options of a propagator, and how that spells its value. */

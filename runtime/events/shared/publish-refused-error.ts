@@ -17,6 +17,11 @@ export class PublishRefusedError extends OwnerError {
     this.cause = cause;
     this.refused = refused;
   }
+
+  /** @internal Like `UnavailableError`. Handlers keep running on a full disk, so those that publish would use up their attempts. */
+  get unavailable(): boolean {
+    return this.code === 'DISK_FULL';
+  }
 }
 
 /**

@@ -7,6 +7,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
+import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
@@ -154,9 +155,19 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
     const propagator = propagators.get(step) ?? null;
     const wanted = checked.flatMap((one) => (one.config.topic === name && one.handler?.keepHandledMs) || []);
     const defaults = wanted.length === 0 ? config.topics[name]?.defaults : { keepHandledMs: Math.max(...wanted) };
+    const hasLetters =
+      name.endsWith(deadLetterTopicOf('')) ||
+      config.pipelines.some(({ handling }) => handling.deadLetter?.topic === name);
     return propagator === null
       ? []
-      : { name, pipeline: pipeline?.name ?? null, use: step.use, propagator, purpose, defaults };
+      : {
+          name,
+          pipeline: pipeline?.name ?? null,
+          use: step.use,
+          propagator,
+          purpose,
+          defaults: hasLetters ? undefined : defaults,
+        };
   });
   return { pipelines: checked, topics };
 }
