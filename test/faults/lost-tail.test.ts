@@ -12,9 +12,11 @@ const t = suite('faults/lost tail', { timeoutMs: 300_000 });
 const directory = makeTemporaryDirectory('lost-tail');
 const whole = join(directory.path, 'whole');
 const ROUNDS = 4;
+/** The last partitions stay empty, so they have no files. */
+const configOf = (dataDir: string) => ({ ...depositConfig(dataDir), topics: { deposits: { partitions: 8 } } });
 
 t.before(async () => {
-  const runtime = await start({ config: depositConfig(whole), log: () => undefined });
+  const runtime = await start({ config: configOf(whole), log: () => undefined });
   for (let round = 0; round < ROUNDS; round += 1) await requestAll(runtime, round % 2 ? 'announced' : 'deposit');
   await runtime.stop();
 });
@@ -49,7 +51,7 @@ for (const [name, damage] of Object.entries(DAMAGE)) {
     const { findings } = verifyDirectory({ directory: dataDir, logDirectory: dataDir, onProgress: () => undefined });
     const [, mark = ''] = /delete (\S+):/.exec(findings.find(({ level }) => level === 'damage')?.problem ?? '') ?? [];
     const lines: string[] = [];
-    const run = () => start({ config: depositConfig(dataDir), log: (_, text) => lines.push(text) });
+    const run = () => start({ config: configOf(dataDir), log: (_, text) => lines.push(text) });
     await assert.rejects(run, /at the last stop\. To start without a backup, delete /);
     rmSync(mark);
     for (const more of [1, 2]) {

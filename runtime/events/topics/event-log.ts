@@ -103,6 +103,8 @@ export class EventLog implements EventLogAccess {
   readonly clientTransactions: TransactionCoordinator;
   /** @internal */
   readonly upkeep: Upkeep;
+  /** @internal Topics that were taken from their files. Those don't show empty partitions, so the configuration may add some. */
+  foundTopics = new Set<string>();
   readonly #options: EventLogOptions;
   /** The topics for which `publish` has warned of a duplicate. */
   readonly #withDuplicates = new WeakSet<TopicLog>();
@@ -627,6 +629,11 @@ export class EventLog implements EventLogAccess {
     checkName('topic', name);
     if (settings !== undefined && open === null && (await isMarkedDeleted(this.#znodes, name)))
       await completeDeletion(name, this.#house);
+    if (open === null && settings?.partitions !== undefined && this.foundTopics.delete(name)) {
+      const found = await keepSettings(this.#znodes, name, undefined, { id: '', defaults });
+      const { partitions } = settings;
+      if (partitions > found.settings.partitions) await growTopic(this.#znodes, { ...found, topic: name, partitions });
+    }
     const kept = await keepSettings(this.#znodes, name, settings, { id: this.#newTopicId(), defaults });
     if (open !== null) {
       const isOther = !isDeepStrictEqual(open.settings, kept.settings);

@@ -52,6 +52,7 @@ export async function openEventLog({
     firstProducerId,
     dataDir: inMemory ? undefined : dataDir,
   });
-  if (!inMemory && dataDir !== undefined) await findLostTopics(eventLog.znodes, `${dataDir}/events`, seams.log);
+  if (!inMemory && dataDir !== undefined)
+    eventLog.foundTopics = await findLostTopics(eventLog.znodes, `${dataDir}/events`, seams.log);
   return eventLog;
 }

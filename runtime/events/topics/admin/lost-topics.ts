@@ -13,8 +13,9 @@ import type { EventZnodes } from '../../shared/event-znodes.ts';
 import { growTopic } from './topic-growth.ts';
 import { keepSettings } from './topic-znodes.ts';
 
-/** Call it before any topic is opened. @param directory  of the topics */
-export async function findLostTopics(znodes: EventZnodes, directory: string, log: PluginLog): Promise<void> {
+/** Call it before any topic is opened. @param directory  of the topics @returns those that it has taken from their files */
+export async function findLostTopics(znodes: EventZnodes, directory: string, log: PluginLog): Promise<Set<string>> {
+  const found = new Set<string>();
   const find = async (topic: string): Promise<void> => {
     const folder = `${directory}/${topic}`;
     const numbers = files.list(folder).filter((name) => /^\d+$/.test(name));
@@ -24,12 +25,14 @@ export async function findLostTopics(znodes: EventZnodes, directory: string, log
     log.warn(
       `the ensemble has lost writes, so topic ${topic} is taken from its files, with ${partitions} partitions. Check its settings`,
     );
+    found.add(topic);
     const isOwn = topic.endsWith(stateTopicOf('')) || topic.endsWith(deadLetterTopicOf(''));
     if (isOwn) await znodes.ensure(`${OWN_TOPICS_PATH}/${topic}`);
   };
   const topics = files.list(directory).filter((name) => /^[\w-][\w.-]*$/.test(name));
   // A stray file is no topic, and a topic that cannot be read says so when it is opened.
   await Promise.allSettled(topics.map(find));
+  return found;
 }
 
 interface FoundTopic {
