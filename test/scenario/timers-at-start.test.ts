@@ -2,9 +2,12 @@
 
 import { defineHandler } from '../../core/hooks/define.ts';
 import { start } from '../../runtime/app/index.ts';
+import { EndMarks } from '../../runtime/events/pipeline/intake/end-marks.ts';
+import { seamsWith } from '../../runtime/events/shared/seams.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/timers-at-start', { timeoutMs: 60_000 });
 const directory = makeTemporaryDirectory('timers-at-start');
@@ -43,5 +46,21 @@ t(
     assert.equal(seen, ['set', 'timer', 'later']);
   },
 );
+
+t("a start that cannot learn the topic's ends warns of the order", async () => {
+  const lines: string[] = [];
+  const seams = seamsWith((level, text) => void lines.push(`${level} ${text}`));
+  const marks = new EndMarks(unchecked({ seams, signal: new AbortController().signal }));
+  for (const writtenEnds of [
+    async () => new Map(),
+    () => Promise.reject(new Error('down')),
+    () => new Promise(() => {}),
+  ])
+    await marks.markStart(unchecked({ hasWrittenEnds: true, writtenEnds }));
+  assert.equal(
+    lines.map((line) => /^warn .*timers.*: (.*)/.exec(line)?.[1]),
+    ['down', 'no response within 3 s'],
+  );
+});
 
 t.run();

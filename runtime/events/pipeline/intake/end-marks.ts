@@ -7,6 +7,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Timers } from '../../../../core/events/scheduling/timers.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import type { CompletePropagator, CompleteSubscription } from '../plugins/complete-propagator.ts';
@@ -47,14 +48,22 @@ export class EndMarks {
    * came meanwhile must not overtake those that were due at the start. Never rejects.
    */
   async markStart(propagator: CompletePropagator): Promise<void> {
-    const atMs = this.#options.seams.clock.now();
+    if (!propagator.hasWrittenEnds) return;
+    const { seams, signal } = this.#options;
+    const atMs = seams.clock.now();
     const ask = async (): Promise<void> => {
       for (const [partition, end] of await propagator.writtenEnds()) this.#startMarks.set(partition, { atMs, end });
     };
     let stopTimer = (): void => {};
-    const late = new Promise<void>((resolve) => (stopTimer = systemTimer(START_MS, resolve)));
-    await Promise.race([ask(), late]).catch(() => {}); // the timers get the usual, later mark
+    const late = new Promise<string>((resolve) => {
+      stopTimer = systemTimer(START_MS, () => resolve(`no response within ${START_MS / 1000} s`));
+    });
+    const fault = await Promise.race([ask(), late]).catch(messageOf);
     stopTimer();
+    if (fault !== undefined && !signal.aborted)
+      seams.log.warn(
+        `new events may overtake timers that came due before this start, because the topic's end is unknown: ${fault}`,
+      );
   }
 
   onLoaded(partition: number): void {
