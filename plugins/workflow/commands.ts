@@ -1,6 +1,7 @@
 /** Cancels and retries. Each comes as an event, or as a timer from `setState`, and is checked in the key's turn. */
 
 import { type CloudEvent, type Delivery, RequestError } from '../../core/hooks/index.ts';
+import { propertiesOf } from './errors.ts';
 import type { RunHead, StoredStart } from './run.ts';
 import { hasEnded, type WorkflowRun } from './run-state.ts';
 import type { Turn } from './turn.ts';
@@ -18,6 +19,22 @@ export interface Conditions {
   readonly keepRunning?: boolean | undefined;
   /** Where the partitions ended when a cancel of many runs began. It spares the starts from there on. */
   readonly ends?: Readonly<Record<string, number>> | undefined;
+}
+
+export function isCommand({ type }: CloudEvent): boolean {
+  return Object.values<string>(COMMANDS).includes(type);
+}
+
+/**
+ * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its workflow in `to`.
+ * The request after it has the same in `unless`, and so acts only for a worker that does not know these names, as during a rename.
+ */
+export function isCommandFor({ event, replyId }: Delivery, workflows: readonly unknown[], pipeline: string): boolean {
+  const { to, unless } = propertiesOf(event.data);
+  const isOurs = (names: unknown): boolean =>
+    names !== undefined &&
+    (workflows.includes(propertiesOf(names).workflow) || propertiesOf(names).pipeline === pipeline);
+  return replyId === undefined ? isOurs(to) : !isOurs(unless);
 }
 
 export function cancelText(type: string | undefined): string {

@@ -25,6 +25,8 @@ import {
   type Conditions,
   cancelRun,
   cancelText,
+  isCommand,
+  isCommandFor,
   isFailedForNow,
   retryIfDue,
   withdrawsJob,
@@ -35,13 +37,13 @@ import { BegunJobs, stepOfJob } from './job-rules.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { onFailureStep } from './on-failure.ts';
 import type { Workflow } from './replay.ts';
-import { askForResult, giveResults } from './results.ts';
+import { askForResult, giveResults, noteDeadStart } from './results.ts';
 import { isRetried } from './retry.ts';
 import type { RunHead, StoredStep, TaskData } from './run.ts';
 import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from './run-state.ts';
 import { catchRejections } from './scope.ts';
 import { endCall } from './send.ts';
-import { beginNext, recordStart } from './starts.ts';
+import { beginNext, keepsEventForNext, recordStart } from './starts.ts';
 import { endStep, Step, skipped } from './step.ts';
 import { Turn } from './turn.ts';
 import { endUndo, findUndo } from './undo.ts';
@@ -75,8 +77,9 @@ export class WorkflowHandler {
   }
 
   async handle(event: CloudEvent, call: Call): Promise<TypedResult> {
+    if (this.#skips(call)) return {};
     const state = stateIn(call);
-    const isForAnyRun = event.type === this.#workflow.startOn || Object.values<string>(COMMANDS).includes(event.type);
+    const isForAnyRun = event.type === this.#workflow.startOn || isCommand(event);
     if (!isForAnyRun && state !== undefined && hasEnded(state) && !isFailedForNow(state)) {
       this.#ignore(event, call);
       return {};
@@ -89,6 +92,13 @@ export class WorkflowHandler {
         if (event.type === this.#workflow.startOn) turn.answer();
       } else if (head.status === 'running') await turn.proceed();
     });
+  }
+
+  #skips(call: Call): boolean {
+    return (
+      isCommand(call.event) &&
+      !isCommandFor(call, [this.#workflow.name, stateIn(call)?.workflow], this.#context.pipeline)
+    );
   }
 
   /** @returns false for an event that the run has to keep for a wait */
@@ -108,6 +118,7 @@ export class WorkflowHandler {
       throw new NonRetryableError(
         `a job takes only events of the type ${JSON.stringify(startOn)}, found ${JSON.stringify(type)}`,
       );
+    else if (keepsEventForNext(turn.run)) return false;
     else if ((head.undoing && !isFailedForNow(head)) || head.hasReturned) this.#ignore(event, call);
     else return false;
     return true;
@@ -197,7 +208,7 @@ export class WorkflowHandler {
 
   /** A turn has failed for good, as when its emit is refused. */
   async onFailure({ task, timer, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
-    if ((task ?? timer) === undefined) return await this.#onFailedEvent(call);
+    if ((task ?? timer) === undefined) return this.#skips(call) ? {} : await this.#onFailedEvent(call, error);
     if (stateIn(call)?.status !== 'running') return {};
     const result = await this.#turn(call, async (turn) => {
       const { run } = turn;
@@ -222,14 +233,17 @@ export class WorkflowHandler {
    * If only its commit was refused, the event is committed alone, and the timer then meets the same failure. As a dead letter, an
    * approval would miss its deadline, a cancel would let the run continue, and a child's start would undo its parent.
    */
-  async #onFailedEvent(call: Call): Promise<TypedResult & { handled?: boolean }> {
+  async #onFailedEvent(call: Call, error: unknown): Promise<TypedResult & { handled?: boolean }> {
     const { event } = call;
     // A turn changes the state that it is given.
     const state = copyOf(stateIn(call));
     const isStart = event.type === this.#workflow.startOn;
     if (isStart ? (event.workflowcall ?? this.#workflow.version) === undefined : state?.status !== 'running') return {};
     // If the turn itself throws, as for a schema, the event is at fault.
-    if ((await this.handle(event, call).catch(() => null)) === null) return {};
+    if ((await this.handle(event, call).catch(() => null)) === null) {
+      if (!isStart || !this.#workflow.restart || state === undefined) return {};
+      return await this.#turn(call, async ({ run }) => noteDeadStart(run, error), state);
+    }
     const keep = async (turn: Turn): Promise<void> => {
       const { run } = turn;
       if (!(await this.#record(turn, event, call))) keepEvent(run, event, storedAtMsOf(call, run.nowMs));

@@ -4,7 +4,7 @@
  *     state             `RunHead`: the status, and what else is small
  *     start, result     entries: the starting event, and what `run` has returned
  *     shown             an entry: what `run` has passed to `show`
- *     starts, next      entries, with `restart`: the starts that the key remembers, and the one that waits for a job's end
+ *     starts, next      entries, with `restart`: the starts that the key remembers, and the one that waits for the run's end
  *     outcome/<number>  entries: how replaced runs have ended, if somebody has asked
  *     step/<number>     an entry for each step, sleep, wait, emit and call
  *     early/<number>    an entry for each event that no wait has taken
@@ -64,6 +64,8 @@ export interface RunHead
   asked?:
     | { readonly runs: readonly number[]; readonly waiting: readonly (readonly [to: string, run: number])[] }
     | undefined;
+  /** With `restart`: why the key's latest start is a dead letter. */
+  deadStart?: string | undefined;
   /** For a job: the handler that would know if it had begun. */
   queuedBy?: string;
   /** Differs after each commit. A cached run is used only if it has the same. */
@@ -274,12 +276,12 @@ export class Run {
   /** Makes room for the key's next run. */
   clear(): void {
     const { head } = this;
-    const { workflow, token, order, asked } = head;
+    const { workflow, token, order, asked, deadStart } = head;
     for (const step of this.steps.values()) this.#leftovers.push(entryName('step', step));
     for (const early of this.early.values()) this.#leftovers.push(entryName('early', early));
     for (const all of [this.steps, this.early, this.pending, this.held]) all.clear();
     for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
-    Object.assign(head, Run.empty(workflow).head, { token, order, asked, replacedUpTo: order });
+    Object.assign(head, Run.empty(workflow).head, { token, order, asked, deadStart, replacedUpTo: order });
     this.setResult(undefined);
     this.setExtra('shown', undefined);
   }

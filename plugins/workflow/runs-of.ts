@@ -208,9 +208,15 @@ export class Runs<Data = unknown, Result = unknown> {
       checkSelection('cancel', which, ['keepRunning']);
       return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, ['held', 'running']);
     }
-    await this.send(which, COMMANDS.cancel, options);
+    const to = { workflow: this.#definition.name, pipeline: this.#pipeline };
+    await this.send(which, COMMANDS.cancel, { ...options, to });
     // So a `resume` after this call cannot overtake it.
-    await this.#request(which, COMMANDS.result, {}, { timeoutMs: CANCEL_WAIT_MS }).catch(() => {});
+    await this.#request(which, COMMANDS.cancel, { ...options, unless: to }, { timeoutMs: CANCEL_WAIT_MS }).catch(
+      (error: unknown) => {
+        // There is no such pipeline. After any other error, the stored cancel still counts.
+        if (propertiesOf(error).name === 'RangeError') throw error;
+      },
+    );
     return undefined;
   }
 

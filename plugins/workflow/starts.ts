@@ -5,6 +5,7 @@
  *     no run                 begins one
  *     this start already     waits for the same run
  *     an ended run           replaces it, with `restart`
+ *     a cancel under way     runs next, with `restart`
  *     an unfinished job      replaces its data, or runs next
  *     any other run          waits for it, unless its data differs
  */
@@ -12,17 +13,20 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Handling, RequestError } from '../../core/hooks/index.ts';
 import { cancelText } from './commands.ts';
-import { storedAtMsOf, takeEarlyCancel } from './early-events.ts';
+import { keepEvent, storedAtMsOf, takeEarlyCancel } from './early-events.ts';
 import { digestOf, idsOfRun } from './ids.ts';
 import type { BegunJobs } from './job-rules.ts';
 import { keepOutcome } from './results.ts';
-import type { NewStart, Run } from './run.ts';
+import type { NewStart, Run, StoredEvent } from './run.ts';
 import { hasEnded } from './run-state.ts';
 import type { Turn } from './turn.ts';
 import { check, copyOf, sizeOf, writeOutput } from './values.ts';
 
 const CALLERS_MAX = 100;
 const STARTS_MAX = 100;
+/** They move to the next run in one commit. */
+const NEXT_EVENTS_MAX = 20;
+const OTHER_DATA = 'the key already has a run with other data';
 
 /** @throws UsageError if the event does not match `input` */
 export async function recordStart(turn: Turn, event: CloudEvent, call: Handling, jobs: BegunJobs): Promise<void> {
@@ -30,6 +34,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   const { head } = run;
   const { workflow, key } = turn.cached.services;
   const caller = call.replyLater();
+  if (head.deadStart !== undefined) delete head.deadStart;
   if (head.status === 'not-started') {
     begin(turn, await checked(turn, event, call));
     if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel(cancelText(workflow.cancelOn));
@@ -42,7 +47,8 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   if (next !== undefined && known === next.number) return setNext(turn, next, caller);
   if (known !== undefined && event.workflowcall !== 'retry')
     return refuse(turn, event, caller, 'it was sent before, and its run has been replaced');
-  if (!hasEnded(head) && !head.isJob) {
+  if (next !== undefined && !head.isJob) return joinNext(turn, next, event, caller);
+  if (!hasEnded(head) && !head.isJob && head.undoing !== 'cancelled') {
     // A caller that is refused may try again later.
     if (caller === null || hasSameData(run, event)) remember(run, event, head.number);
     return join(turn, event, caller);
@@ -59,13 +65,23 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   addCaller(turn, head.callers, caller);
 }
 
-/** @returns whether an ended job has made way for its key's next start */
+/** @returns whether an ended run has made way for its key's next start */
 export function beginNext(turn: Turn): boolean {
   const { next } = turn.run.extras;
   if (next === undefined || !hasEnded(turn.run.head)) return false;
+  const events = eventsForNext(turn.run);
   turn.run.setExtra('next', undefined);
   replace(turn, next);
+  for (const { event, storedAtMs } of events) keepEvent(turn.run, event, storedAtMs);
   return true;
+}
+
+export function keepsEventForNext(run: Run): boolean {
+  return run.extras.next !== undefined && !run.head.isJob && eventsForNext(run).length < NEXT_EVENTS_MAX;
+}
+
+function eventsForNext({ early, extras }: Run): StoredEvent[] {
+  return [...early.values()].filter(({ number }) => number > (extras.next?.number ?? Infinity));
 }
 
 async function checked({ run, cached: { services } }: Turn, event: CloudEvent, call: Handling): Promise<NewStart> {
@@ -106,6 +122,13 @@ function setNext(turn: Turn, next: NewStart, caller: string | null): void {
   turn.run.setExtra('next', { ...next });
 }
 
+function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string | null): void {
+  if (caller !== null && !hasSameData(next, event)) return refuse(turn, event, caller, OTHER_DATA);
+  remember(turn.run, event, next.number);
+  if (caller === null) refuse(turn, event, null, 'the key already has a run');
+  else setNext(turn, next, caller);
+}
+
 function join(
   turn: Turn,
   event: CloudEvent,
@@ -114,8 +137,7 @@ function join(
 ): void {
   const { run } = turn;
   const isRetry = event.workflowcall === 'retry';
-  if (!isSame && (run.isVersioned || isRetry))
-    return refuse(turn, event, caller, 'the key already has a run with other data');
+  if (!isSame && (run.isVersioned || isRetry)) return refuse(turn, event, caller, OTHER_DATA);
   if (caller === null) {
     const isResent = event.id === run.start?.event.id && event.source === run.start.event.source;
     return isResent ? undefined : refuse(turn, event, null, 'the key already has a run');
@@ -129,7 +151,7 @@ function join(
   addCaller(turn, run.head.callers, caller);
 }
 
-function hasSameData({ start }: Run, { data }: CloudEvent): boolean {
+function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boolean {
   return isDeepStrictEqual(copyOf(data), start?.event.data);
 }
 
