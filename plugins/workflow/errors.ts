@@ -19,7 +19,9 @@ export class UnsupportedError extends UsageError {}
 
 /** Whether the workflow has said that this is final. With a `version`, nothing else fails a run or a step. */
 export function isDeclared(error: unknown): boolean {
-  return error instanceof StepError || (propertiesOf(error).retryable === false && !(error instanceof UsageError));
+  // Clients set `retryable: false` also for an expired session or token. The name covers another copy of the class.
+  const isFinal = error instanceof NonRetryableError || propertiesOf(error).name === 'NonRetryableError';
+  return error instanceof StepError || (isFinal && !(error instanceof UsageError));
 }
 
 export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'> {

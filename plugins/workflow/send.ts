@@ -21,8 +21,8 @@ import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts'
 const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline', 'undo', 'onExhausted'];
 /** With these reasons a call has failed for good. With the others, its handler has not dealt with it. */
 const FINAL: readonly unknown[] = ['failed', 'cancelled', 'timeout', 'expired'];
-/** A schema has refused the event, as after a deploy. */
-const INVALID: readonly unknown[] = [USAGE_CODE, 'invalid-event'];
+/** A schema has refused the event or the state, as after a deploy. */
+const INVALID: readonly unknown[] = [USAGE_CODE, 'invalid-event', 'invalid-state'];
 
 export function emit(replay: Replay, name: string, topic: TopicRef, event: EventInit): void {
   const request = new Emit(replay, 'emit', name, topic, event);

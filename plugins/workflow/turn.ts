@@ -290,7 +290,8 @@ export class Turn {
     const step = error instanceof StepError ? error.step : undefined;
     const failure = { error: messageOf(error), stack: stackOf(error), failure: { ...recordOf(error), step } };
     Object.assign(head, { undoing: 'failed' }, failure, failureOfJob(this.run));
-    if (step === undefined && isDeclared(error)) head.isExpected = true;
+    if (step === undefined && propertiesOf(error).retryable === false && !(error instanceof UsageError))
+      head.isExpected = true;
     replay.services.warn('failed', `the run has failed: ${head.error}`, error);
   }
 

@@ -71,6 +71,8 @@ export interface Failure {
   readonly retryAfterMs?: number;
   /** The stack trace of the error and its causes (see `stackOf`). Absent if no error was thrown. */
   readonly stack?: string | undefined;
+  /** It is a `NonRetryableError`, and not only an error with `retryable: false`. */
+  readonly isDeclared?: true;
   /** A dependency of the handler is down. */
   readonly isUnavailable?: true;
   /** The `webhook` handler got a 429 with a delay. Under a limiter or `limits.perTenant`, that counts as unavailable. */
@@ -91,6 +93,7 @@ export function failureOf(error: unknown): Failure {
     ...(typeof retryAfterMs === 'number' && !Number.isNaN(retryAfterMs)
       ? { retryAfterMs: Math.min(Math.max(0, retryAfterMs), RETRY_AFTER_MS_MAX) }
       : {}),
+    ...(error instanceof NonRetryableError || facts.name === 'NonRetryableError' ? { isDeclared: true } : {}),
     ...(facts.unavailable === true ? { isUnavailable: true } : {}),
     ...(facts.rateLimited === true ? { isRateLimited: true } : {}),
   };

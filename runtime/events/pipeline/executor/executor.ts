@@ -637,7 +637,7 @@ export class Executor implements RunSource, CommitListener {
 }
 
 function causeOf({ thrown }: GivenUp): object | undefined {
-  return thrown && { ...thrown, name: thrown.retryable ? 'Error' : 'NonRetryableError' };
+  return thrown && { ...thrown, name: thrown.isDeclared ? 'NonRetryableError' : 'Error' };
 }
 
 function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: string): GivenUp {

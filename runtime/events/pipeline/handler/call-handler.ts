@@ -355,7 +355,8 @@ export function checkState(schema: LoadedHandler['state'], state: unknown, what:
       const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
       return names.length === 0 ? message : `${names.join('.')}: ${message}`;
     });
-    throw new NonRetryableError(`${what} does not match the handler's schema: ${issues.join('; ')}`);
+    const error = new NonRetryableError(`${what} does not match the handler's schema: ${issues.join('; ')}`);
+    throw Object.assign(error, { code: 'invalid-state' });
   });
 }
 
