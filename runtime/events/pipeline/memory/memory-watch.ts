@@ -9,6 +9,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { clearInterval, setInterval } from 'node:timers';
 import { getHeapStatistics } from 'node:v8';
+import { SLOW_START_MS } from '../../../../core/events/scheduling/slow-start.ts';
 import { HIGH_USE } from '../../../../core/kit/memory-budget.ts';
 import { preciseMs } from '../../../kit/clock.ts';
 import { collectGarbage } from '../../../kit/large-garbage.ts';
@@ -28,7 +29,8 @@ const SHOWN_MS = 60_000;
 
 export class MemoryWatch {
   readonly budget = threadBudget;
-  readonly hasCrashed: boolean;
+  readonly #hasCrashed: boolean;
+  readonly #startedMs = preciseMs();
   /** Null once it is written, or if there is no place for it. */
   #unwritten: string | null;
   readonly #signal: AbortSignal;
@@ -42,10 +44,15 @@ export class MemoryWatch {
   constructor(directory: string | null, signal: AbortSignal) {
     this.#signal = signal;
     this.#unwritten = directory && join(directory, FILE);
-    this.hasCrashed = this.#unwritten !== null && isLeftOver(this.#unwritten);
+    this.#hasCrashed = this.#unwritten !== null && isLeftOver(this.#unwritten);
     if (this.hasCrashed || this.budget.limitBytes <= SMALL_BYTES) this.#writeFile();
     const timer = setInterval(() => this.#look(), LOOK_MS).unref();
     signal.addEventListener('abort', () => clearInterval(timer), { once: true });
+  }
+
+  /** Only at first, so that a later reload begins no slow start. */
+  get hasCrashed(): boolean {
+    return this.#hasCrashed && preciseMs() - this.#startedMs < SLOW_START_MS;
   }
 
   get use(): MemoryUse {

@@ -69,8 +69,9 @@ export class StartGate {
   constructor(options: StartGateOptions & { readonly signal: AbortSignal }) {
     const { memory, poolBytes, signal } = options;
     const account = (): WorkAccount => memory.budget.workAccount(POOL_SHARE * poolBytes, signal);
+    const nowMs = options.seams.clock.elapsedMs();
     this.#options = options;
-    this.#slowStarts = memory.hasCrashed ? { event: new SlowStart(), task: new SlowStart() } : null;
+    this.#slowStarts = memory.hasCrashed ? { event: new SlowStart(nowMs), task: new SlowStart(nowMs) } : null;
     this.#events = new Reservations(account());
     this.#keys = new Reservations(account());
     this.#results = new Reservations(account());

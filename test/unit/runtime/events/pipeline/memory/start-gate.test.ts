@@ -82,4 +82,13 @@ t('reaches its full concurrency after a crash, also if no task ends', () => {
   assert.is(fill(), 100);
 });
 
+t('ends a slow start after ten minutes without a held call, and not while it holds some', () => {
+  const [idle, busy] = [rig({ hasCrashed: true }), rig({ hasCrashed: true })];
+  idle.time.ms = 600_000;
+  assert.equal([idle.fill(), idle.warnings], [100, []]);
+  for (; busy.time.ms < 900_000; busy.time.ms += 60_000) assert.ok(busy.fill() < 100);
+  busy.time.ms += 600_000;
+  assert.is(busy.fill(), 100);
+});
+
 t.run();
