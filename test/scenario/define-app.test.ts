@@ -1,7 +1,7 @@
 /** `defineApp` in one process: its defaults, its life, and a module that is evaluated again. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type App, type AppOptions, defineApp, NonRetryableError, start } from 'threadkeeper';
@@ -349,6 +349,33 @@ t('a stream that cannot be read ends with an error event, and the page works beh
   const page = app.page({ base: '/', authorize: () => true });
   assert.is((await page(Object.assign(consumed(), { text: async () => body }))).status, 200);
   assert.match(await (await page(consumed())).text(), 'body parser');
+});
+
+t('with config, it keeps its directory and warns that THREADKEEPER_DATA_DIR names another', async () => {
+  for (const name of ['data', 'volume'])
+    await withVariable('THREADKEEPER_DATA_DIR', join(cwd, name), async () => {
+      const app = defineApp({ cwd, config: {}, log: (_, text) => void lines.push(text) });
+      await app.start().finally(() => app.stop());
+      assert.is(lines.join().includes('THREADKEEPER_DATA_DIR is ignored'), name === 'volume');
+    });
+  assert.equal(readdirSync(cwd), ['data']);
+  await define({ config: {}, env: { THREADKEEPER_DATA_DIR: 'volume' } }).start();
+  assert.ok(existsSync(join(cwd, 'volume')));
+});
+
+t('a start without room for its lock names the way out', async () => {
+  const { writeFileSync: write } = fs;
+  const namesFix = (error: unknown): boolean => String(error).includes(`delete ${join(cwd, 'data', 'stores')}`);
+  fs.writeFileSync = (path, ...rest) => {
+    if (String(path).startsWith(cwd)) throw Object.assign(new Error('ENOSPC'), { code: 'ENOSPC', syscall: 'write' });
+    write(path, ...rest);
+  };
+  try {
+    await assert.rejects(define({ handlers: [visits('a')] }).start(), namesFix);
+    await assert.rejects(start({ cwd, config: { ensemble: { clientPort: 0, replicas: 1 } } }), namesFix);
+  } finally {
+    fs.writeFileSync = write;
+  }
 });
 
 t.run();

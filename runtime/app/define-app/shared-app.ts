@@ -12,7 +12,7 @@
  *     otherwise                     ──▶ the reload waits until no handler is running
  */
 
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { getEnvironmentData, setEnvironmentData, threadId } from 'node:worker_threads';
 import { messageOf } from '../../../core/kit/errors.ts';
@@ -194,6 +194,7 @@ class SharedApp implements AppHost {
     if (signals !== false) this.#offSigterm ??= this.#listen(log);
     try {
       const inForce = await loadApp(definition, this.#place);
+      if (this.#place.testDir === null) warnOfIgnoredDataDir(inForce, log);
       const succession = new Succession(inForce, null, connectTimeoutMs);
       const place = { joinedAt: succession.dataDir, thread: threadId };
       setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
@@ -343,6 +344,16 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
   const app = { ...start, definition, handlers };
   return app;
+}
+
+/** Following the variable would move an existing program away from its data. */
+function warnOfIgnoredDataDir({ definition, loaded }: LoadedApp, log: Log): void {
+  const { config, env, cwd = '' } = definition.options;
+  const { dataDir, inMemory } = loaded.config.ensemble;
+  const wanted = process.env.THREADKEEPER_DATA_DIR?.trim();
+  if (config === undefined || env !== undefined || inMemory || !wanted || resolve(cwd, wanted) === dataDir) return;
+  const fix = `To use ${wanted}, stop the app, move the data there, and pass env: process.env`;
+  log('warn', `THREADKEEPER_DATA_DIR is ignored because defineApp has config, so the data is in ${dataDir}. ${fix}`);
 }
 
 /** A full disk must not fail the start. A process without pipelines leaves its worker's list alone. */

@@ -20,7 +20,7 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { type DirectoryLock, lockDirectory } from '../../ensemble/storage/directory-lock.ts';
-import { DataDirectoryError, DirectoryInUseError } from '../../ensemble/storage/errors.ts';
+import { DataDirectoryError, DirectoryInUseError, fullDiskFix } from '../../ensemble/storage/errors.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { createLog, type Log, setLogFormat } from '../../kit/logger.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
@@ -363,7 +363,9 @@ export class Succession {
       return lockDirectory(this.#folder.path, { onLost: () => {}, now: wallMs });
     } catch (error) {
       if (error instanceof DirectoryInUseError) return null;
-      throw error;
+      const fix = fullDiskFix(this.dataDir, error);
+      // The same error, because callers may act on its code.
+      throw fix === '' ? error : Object.assign(error as Error, { message: messageOf(error) + fix });
     }
   }
 

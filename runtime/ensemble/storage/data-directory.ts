@@ -16,7 +16,7 @@ import { wallMs } from '../../kit/clock.ts';
 import { type DirectoryLock, type LockOptions, lockDirectory } from './directory-lock.ts';
 import { checkEnsembleChange, type EnsembleChange, prepareEnsembleChange } from './ensemble-change.ts';
 import { readEpoch } from './epoch-files.ts';
-import { DataDirectoryError, EpochFileError, ForeignFileError, systemCodeOf } from './errors.ts';
+import { DataDirectoryError, EpochFileError, ForeignFileError, fullDiskFix, systemCodeOf } from './errors.ts';
 import { type Compression, listFiles, SNAPSHOT_MAGIC } from './file-names.ts';
 import { guardRoots, nodeFileSystem, readFully, replaceFile } from './file-system.ts';
 import { myIdText } from './my-id.ts';
@@ -55,7 +55,11 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
   } catch (cause) {
     // The checks cannot foresee every failure, such as read-only mounts and full disks.
     if (!isSystemError(cause)) throw cause;
-    throw new DataDirectoryError(options.path, `it cannot be used (${cause.message})`, { cause });
+    throw new DataDirectoryError(
+      options.path,
+      `it cannot be used (${cause.message})${fullDiskFix(options.path, cause)}`,
+      { cause },
+    );
   }
 }
 

@@ -2,6 +2,7 @@
  * The errors of a replica's disk. They reach the user, so each names the file and the cause, and has a stable `code`.
  */
 
+import { join } from 'node:path';
 import { isError } from '../../../core/kit/errors.ts';
 
 export class StorageError extends Error {
@@ -120,6 +121,12 @@ export class HistoryLostError extends StorageError {
     const problem = `replicas ${ids} of ${replicaCount} lost acknowledged writes, and no majority has them all`;
     super(`${problem}: restore ${paths.join(', ')} from a backup`, paths[0] ?? '');
   }
+}
+
+/** What to add to the message of a failed start. Empty unless the disk is full. */
+export function fullDiskFix(dataDir: string, cause: unknown): string {
+  if (!['ENOSPC', 'EDQUOT'].includes(systemCodeOf(cause))) return '';
+  return `. The disk is full: free some space, or stop the processes that use this directory and delete ${join(dataDir, 'stores')}, which is rebuilt`;
 }
 
 /** Whether a call of `link` has failed because the file system has no hard links. Windows reports that as EISDIR. */
