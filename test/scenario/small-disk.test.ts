@@ -116,6 +116,9 @@ t('accepted work waits before it uses up the reserve, says why, can be erased, a
   for (const { name } of pipelines) await runtime.resume(name);
   for (const { name } of pipelines)
     await eventually(() => statusOf(runtime, name)?.stall?.detail.includes('disk is full'));
+  const wayOut = /runs may not expire.*erase keys/;
+  assert.match(formatStatus(await runtime.status()), wayOut);
+  await eventually(() => lines.some((line) => wayOut.test(line)));
   await runtime.erase('k0');
   assert.is(statusOf(runtime, 'counter')?.handled, 0);
   await reach(runtime, 'tight');
@@ -245,6 +248,49 @@ t('dead letters that a pipeline reads get no default keepHandledMs, only their o
     const found = names.map(async (topic) => (await topicOf(runtime, topic)).settings.keepHandledMs ?? null);
     assert.equal(await Promise.all(found), [null, null, 7000, 5000]);
   }
+});
+
+t('dead letters that a pipeline reads get no default retention, only their own', async () => {
+  const names = ['a.dead-letters', 'b.dead-letters', 'events'];
+  const runtime = await begin({
+    propagator: { use: 'log', options: { retentionMs: 5000, retentionBytes: 9000 } },
+    topics: { 'b.dead-letters': { retentionMs: 7000 } },
+    pipelines: names.map((topic, at) => ({ name: `alert-${at}`, topic, handler: () => {} })),
+  });
+  const topics = await Promise.all(names.map((name) => topicOf(runtime, name)));
+  const found = topics.map(({ settings }) => `${settings.retentionMs} ${settings.retentionBytes}`);
+  assert.equal(found, ['null null', '7000 null', '5000 9000']);
+});
+
+t('a seek to the start keeps the waiting events that have left the topic', async () => {
+  const handled: string[] = [];
+  let isBroken = true;
+  const use = ({ id }: { id: string }): void => {
+    if (isBroken && id === 'parked') throw new Error('no');
+    handled.push(id);
+  };
+  const config: Configuration = {
+    pipelines: [{ name: 'p', topic: 'in', handler: { use, retry: { attempts: 1 }, onPoison: 'park' } }],
+  };
+  let runtime = await begin(config);
+  const send = (id: string, more = {}) => runtime.publish('in', { type: 'job', id, partitionkey: 'k', ...more });
+  const later = { notbefore: '2999-01-01T00:00:00Z' };
+  await send('removed', later);
+  await send('parked');
+  await send('still there', later);
+  await eventually(() => statusOf(runtime, 'p')?.stored === 3);
+  await (await topicOf(runtime, 'in')).partition(0).removeBefore(2);
+  await (await runtime.eventLog()).seek('in', 'p', 'start');
+  await send('other', { partitionkey: 'other' });
+  await eventually(() => handled.length === 1);
+  assert.match(lines.join(), 'has cleared 1 delayed');
+  isBroken = false;
+  runtime = await begin(config);
+  await eventually(() => handled.includes('parked') && statusOf(runtime, 'p')?.delayed === 2);
+  await (await topicOf(runtime, 'in')).partition(0).removeBefore(4);
+  await (await runtime.eventLog()).seek('in', 'p', 'end');
+  await eventually(() => lines.join().includes('has cleared 2 delayed'));
+  assert.equal(handled, ['other', 'parked']);
 });
 
 t.run();

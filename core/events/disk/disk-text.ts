@@ -10,10 +10,14 @@ export function sizeText(bytes: number): string {
   return `${unit === 0 ? bytes : (bytes / 1024 ** unit).toFixed(1)} ${UNITS[unit]}`;
 }
 
+/** A run that cannot finish never expires, so waiting or a lower `keepMs` may free nothing. */
+const WAY_OUT =
+  'So runs may not expire: delete other files, enlarge the disk, or erase keys (threadkeeper events erase)';
+
 const EFFECTS = {
   full: 'New events are refused until there is space',
-  tight: 'New events are refused and no task starts until there is space',
-  critical: 'New events are refused, and tasks and backlogs wait until there is space',
+  tight: `New events are refused and no task starts until there is space. ${WAY_OUT}`,
+  critical: `New events are refused, and tasks, backlogs and their pipelines' timers wait until there is space. ${WAY_OUT}`,
 };
 
 export function diskProblem(

@@ -36,6 +36,8 @@ export interface CommittedOffset extends GroupPosition {
   readonly client?: ClientNote;
   /** The version that this znode got at the last seek. Absent if there has been no seek. */
   readonly seek?: number | undefined;
+  /** The partition's start at that seek, if it went there. Waiting events below it stay, because they are not delivered again. */
+  readonly keptBelow?: number | undefined;
   /** No position note that counts is below this offset of the group's state topic. Absent if no member of the event log has written it. */
   readonly notesFrom?: number | undefined;
 }
@@ -71,7 +73,7 @@ export function membersOf(names: readonly string[], assignment: Assignment): Gro
   return members;
 }
 
-/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4,"notesFrom":9}`; the last four are optional. */
+/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4,"keptBelow":3,"notesFrom":9}`; the last five are optional. */
 export function encodeOffset({
   offset,
   generation,
@@ -79,9 +81,19 @@ export function encodeOffset({
   ahead,
   client,
   seek,
+  keptBelow,
   notesFrom,
 }: CommittedOffset): Uint8Array {
-  return jsonBytes({ offset, generation, member, ...(ahead.length === 0 ? {} : { ahead }), client, seek, notesFrom });
+  return jsonBytes({
+    offset,
+    generation,
+    member,
+    ...(ahead.length === 0 ? {} : { ahead }),
+    client,
+    seek,
+    keptBelow,
+    notesFrom,
+  });
 }
 
 /** @throws EventZnodeError */
@@ -93,6 +105,7 @@ export function parseOffset(path: string, data: Uint8Array): CommittedOffset {
     member: typeof fields.member === 'string' ? fields.member : '',
     ahead: ranges(path, fields.ahead ?? []),
     ...(fields.seek === undefined ? {} : { seek: wholeNumber(path, fields, 'seek') }),
+    ...(fields.keptBelow === undefined ? {} : { keptBelow: wholeNumber(path, fields, 'keptBelow') }),
     ...(fields.notesFrom === undefined ? {} : { notesFrom: wholeNumber(path, fields, 'notesFrom') }),
     ...(fields.client === undefined ? {} : { client: clientNote(path, propertiesOf(fields.client)) }),
   };

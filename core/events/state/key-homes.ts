@@ -23,6 +23,8 @@ export interface HomeNote extends TopicShape {
   readonly isSorted: boolean;
   /** The partition's last seek when it stopped. */
   readonly seek: number;
+  /** Of that seek. */
+  readonly keptBelow?: number | undefined;
   /** How many events it has forwarded. */
   readonly sent: number;
 }

@@ -177,10 +177,13 @@ export function storedEventOf({ partition: home, id, text }: WaitingEntry): Stor
   return hasRank(text) ? Object.assign(stored, { rank: rankIn(text) }) : stored;
 }
 
-/** Whether a seek has cleared the event: it was stored before, and is not redriven. */
-export function isCleared({ text }: WaitingEntry, seek: number): boolean {
+/** Whether a seek has cleared the event: it was stored before, and is neither redriven nor below `CommittedOffset.keptBelow`. */
+export function isCleared({ text, partition: home }: WaitingEntry, seek: number, keptBelow: number): boolean {
   const { seek: itsSeek } = headOf(text);
-  return seek !== 0 && itsSeek !== seek && itsSeek !== ANY_SEEK;
+  if (seek === 0 || itsSeek === seek || itsSeek === ANY_SEEK) return false;
+  if (keptBelow === 0 || text === '') return true;
+  const { partition, offset } = deliveryIn(text);
+  return partition !== home || offset < 0 || offset >= keptBelow;
 }
 
 export function deliveryIn(text: string): Delivery {

@@ -24,6 +24,7 @@ interface StraySearch {
   readonly read: <Result>(use: (records: KeyStore) => Result) => Result;
   readonly partitions: number;
   readonly seekOf: (partition: number) => number;
+  readonly keptBelowOf: (partition: number) => number;
 }
 
 /** A waiting event without its text, which may be large. */
@@ -62,7 +63,7 @@ export function* movesHome(search: StraySearch): Generator<readonly StoreRecord[
  * already. The last event moves first, so the ids have that order also after a crash.
  */
 function* waitingMoves(search: StraySearch): Generator<readonly StoreRecord[]> {
-  const { read, partitions, seekOf } = search;
+  const { read, partitions, seekOf, keptBelowOf } = search;
   const homes = read(({ counts }) => Object.keys(counts.partitions).map(Number));
   const queued = new Map(
     homes.map((home) => [home, new Map(read((all) => all.queued(home)).map((one) => [one.id, one]))]),
@@ -75,7 +76,7 @@ function* waitingMoves(search: StraySearch): Generator<readonly StoreRecord[]> {
   for (const partition of homes) {
     for (const place of placesIn(partition, queued.get(partition)?.keys() ?? [], search)) {
       const entry = entryAt(place);
-      if (entry !== null && !isCleared(entry, seekOf(partition)))
+      if (entry !== null && !isCleared(entry, seekOf(partition), keptBelowOf(partition)))
         places.push({ ...place, key: usualKeyIn(entry.text) ?? deliveryIn(entry.text).key });
       yield [];
     }

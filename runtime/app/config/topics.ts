@@ -38,9 +38,7 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     problems.push({ key, expected, found: propagator.use === use ? `${use} with other options` : propagator.use });
   }
   let { propagator } = chosen;
-  // A pipeline that only reports dead letters would have "handled" them, while they still wait for a person.
-  if (named === undefined && fieldOf(propagator.options, 'keepHandledMs') != null && hasDeadLetters(name, sections))
-    propagator = { ...propagator, options: withValue(propagator.options, ['keepHandledMs'], null) };
+  if (named === undefined && hasDeadLetters(name, sections)) propagator = withoutRetention(propagator);
   for (const [option, value] of Object.entries(options)) {
     const [key, found] = [`topics.${name}.${option}`, JSON.stringify(value)];
     const { path, wanted } = translate(use, option, value);
@@ -56,6 +54,18 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     } else propagator = { ...propagator, options: withValue(propagator.options, path, wanted) };
   }
   return { key: chosen.key, propagator };
+}
+
+/** Dead letters wait for a person, also after a pipeline that only reports them has "handled" them. */
+function withoutRetention(propagator: StepConfig): StepConfig {
+  const { use } = propagator;
+  if (use !== 'log' && use !== 'kafka') return propagator;
+  let { options } = propagator;
+  for (const option of ['retentionMs', 'retentionBytes', ...(use === 'log' ? ['keepHandledMs'] : [])]) {
+    const { path, wanted } = translate(use, option, null);
+    if (path.reduce(fieldOf, options) != null) options = withValue(options, path, wanted);
+  }
+  return options === propagator.options ? propagator : { ...propagator, options };
 }
 
 function hasDeadLetters(topic: string, { pipelines }: Sections): boolean {

@@ -10,6 +10,8 @@ export interface AppendingPropagator extends Propagator {
 }
 
 export interface NotingSubscription extends Subscription {
+  /** See `CommittedOffset.keptBelow`. */
+  keptBelowOf?(partition: number): number;
   readonly positions?: Positions;
 }
 

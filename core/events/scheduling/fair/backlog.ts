@@ -29,6 +29,7 @@ interface BacklogOptions {
   /** The loaded partition that runs the records of a home; null if another process does, or none yet. */
   readonly partitionOf: (home: number) => number | null;
   readonly seekOf: (partition: number) => number;
+  readonly keptBelowOf: (partition: number) => number;
   /** Whether the home may still have events that a seek has cleared. */
   readonly isSweeping: (home: number) => boolean;
 }
@@ -173,7 +174,9 @@ export class Backlog {
   #eventAt(index: BacklogIndex, place: Place): WaitingEvent | null {
     const partition = this.#options.partitionOf(place.partition);
     const entry = this.#isTaken(place) ? null : index.entry(place);
-    if (partition === null || entry === null || isCleared(entry, this.#options.seekOf(partition))) return null;
+    const { seekOf, keptBelowOf } = this.#options;
+    if (partition === null || entry === null || isCleared(entry, seekOf(partition), keptBelowOf(partition)))
+      return null;
     return { partition, stored: storedEventOf(entry) };
   }
 

@@ -66,10 +66,16 @@ export class HomeWriter {
   }
 
   note(assigned: Assigned, step: Omit<HomeNote, 'seek' | 'sent'>): Promise<void> {
-    const { seekOf } = this.#options.subscription;
+    const { seekOf, keptBelowOf } = this.#options.subscription;
     return this.#writes.run(async () => {
       const notes = await this.notes();
-      const noteOf = (one: number) => homeNoteOf(one, { ...step, seek: seekOf(one), sent: notes.get(one)?.sent ?? 0 });
+      const noteOf = (one: number) =>
+        homeNoteOf(one, {
+          ...step,
+          seek: seekOf(one),
+          keptBelow: keptBelowOf(one) || undefined,
+          sent: notes.get(one)?.sent ?? 0,
+        });
       await this.move(
         assigned,
         Array.from(assigned.keys(), (partition) => [noteOf(partition)]),

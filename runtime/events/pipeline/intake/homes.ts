@@ -132,7 +132,12 @@ export class Homes {
 
   #moves({ partitions }: TopicShape, notes: ReadonlyMap<number, HomeNote>) {
     const { mirror } = this.#options.store;
-    return movesHome({ read: (use) => mirror.read(use), partitions, seekOf: (one) => notes.get(one)?.seek ?? 0 });
+    return movesHome({
+      read: (use) => mirror.read(use),
+      partitions,
+      seekOf: (one) => notes.get(one)?.seek ?? 0,
+      keptBelowOf: (one) => notes.get(one)?.keptBelow ?? 0,
+    });
   }
 
   /** Lets the intake forward what the partitions have now. */

@@ -153,6 +153,7 @@ export class Intake {
       scheduler,
       partitionOf: (home) => this.partitionOf(home),
       seekOf: (partition) => subscription.seekOf(partition),
+      keptBelowOf: (partition) => subscription.keptBelowOf(partition),
       homes: () => this.#homes,
       roomBytes: () => this.storeRoom,
       seams,

@@ -21,6 +21,7 @@ interface SeekSweepOptions {
 /** A partition whose delayed and ranked events are being checked. */
 interface Sweep {
   readonly seek: number;
+  readonly keptBelow: number;
   /** Where its next page begins; null after the last. */
   readonly next: string | null;
 }
@@ -49,19 +50,25 @@ export class SeekSweep {
    * @param queued  the cleared events of its keys' queues
    * @returns a function that starts their removal
    */
-  prepare(home: number, { partition, seek }: Record<'partition' | 'seek', number>, queued: readonly WaitingEntry[]) {
+  prepare(
+    home: number,
+    { partition, seek, keptBelow }: Record<'partition' | 'seek' | 'keptBelow', number>,
+    queued: readonly WaitingEntry[],
+  ) {
     const { seams } = this.#options;
-    const page = this.#readPage(home, seek, '');
+    const page = this.#readPage(home, seek, keptBelow, '');
     const removals = [...queued.map(({ id }) => removalOf({ id, home })), ...page.removals];
     if (removals.length > 0) {
       const count = page.next === null ? removals.length : `at least ${removals.length}`;
-      seams.log.warn(`a seek in partition ${partition} has cleared ${count} delayed or waiting events`);
+      seams.log.warn(
+        `a seek in partition ${partition} has cleared ${count} delayed or waiting events. Those before the new offset will never be handled`,
+      );
     }
     const isDone = page.next === null && page.removals.length === 0;
     if (isDone) this.#end(home, seek);
     return (): void => {
       this.#removals = this.#removals.concat(removals);
-      if (!isDone) this.#sweeps.set(home, { seek, next: page.next });
+      if (!isDone) this.#sweeps.set(home, { seek, keptBelow, next: page.next });
     };
   }
 
@@ -92,23 +99,28 @@ export class SeekSweep {
   }
 
   #nextPage(): void {
-    for (const [home, { seek, next }] of this.#sweeps) {
+    for (const [home, { seek, keptBelow, next }] of this.#sweeps) {
       if (next === null) {
         this.#end(home, seek);
         continue;
       }
-      const page = this.#readPage(home, seek, next);
-      this.#sweeps.set(home, { seek, next: page.next });
+      const page = this.#readPage(home, seek, keptBelow, next);
+      this.#sweeps.set(home, { seek, keptBelow, next: page.next });
       this.#removals = page.removals;
       if (page.removals.length === 0) this.#nextPageAtMs = this.#options.seams.clock.elapsedMs() + 1;
       return;
     }
   }
 
-  #readPage(home: number, seek: number, from: string): { removals: StoreRecord[]; next: string | null } {
+  #readPage(
+    home: number,
+    seek: number,
+    keptBelow: number,
+    from: string,
+  ): { removals: StoreRecord[]; next: string | null } {
     const { entries, next } = this.#options.store.mirror.read((records) => records.unseekedIn(home, seek, from));
     const removals = entries
-      .filter((entry) => isCleared(entry, seek))
+      .filter((entry) => isCleared(entry, seek, keptBelow))
       .map(({ id, text }) => {
         const removal = removalOf({ id, home });
         if (!hasRank(text)) this.#delayed.add(removal);

@@ -63,6 +63,7 @@ interface StoreFeedOptions {
   /** The loaded partition that runs the records of a home; null if another process does, or none yet. */
   readonly partitionOf: (home: number) => number | null;
   readonly seekOf: (partition: number) => number;
+  readonly keptBelowOf: (partition: number) => number;
   /** Null unless keys have fixed homes. */
   readonly homes: () => Pick<Homes, 'divert'> | null;
   /** What `stateMiB` leaves. */
@@ -262,19 +263,19 @@ export class StoreFeed {
    * @returns a function that gives it to the scheduler. Call it once they are loaded.
    */
   prepare(partitionOf: (home: number) => number | null): () => void {
-    const { store, seekOf, scheduler, seams } = this.#options;
+    const { store, seekOf, keptBelowOf, scheduler, seams } = this.#options;
     const queued: { readonly partition: number; readonly stored: StoredEvent }[] = [];
     const sweeps: (() => void)[] = [];
     for (const home of Object.keys(store.mirror.counts.partitions).map(Number)) {
       const partition = partitionOf(home);
       if (partition === null) continue;
-      const seek = seekOf(partition);
+      const [seek, keptBelow] = [seekOf(partition), keptBelowOf(partition)];
       const cleared: WaitingEntry[] = [];
       for (const entry of this.#read((records) => records.queued(home))) {
-        if (isCleared(entry, seek)) cleared.push(entry);
+        if (isCleared(entry, seek, keptBelow)) cleared.push(entry);
         else queued.push({ partition, stored: storedEventOf(entry) });
       }
-      sweeps.push(this.#sweep.prepare(home, { partition, seek }, cleared));
+      sweeps.push(this.#sweep.prepare(home, { partition, seek, keptBelow }, cleared));
     }
     return () => {
       for (const startSweep of sweeps) startSweep();
@@ -484,10 +485,11 @@ export class StoreFeed {
   }
 
   #restore(entries: readonly WaitingEntry[], now: Instant): void {
-    const { scheduler, partitionOf, seekOf } = this.#options;
+    const { scheduler, partitionOf, seekOf, keptBelowOf } = this.#options;
     const events = entries.flatMap((entry) => {
       const [partition, taken] = [partitionOf(entry.partition), this.#takenIn(entry.partition)];
-      if (partition === null || taken.has(entry.id) || isCleared(entry, seekOf(partition))) return [];
+      if (partition === null || taken.has(entry.id) || isCleared(entry, seekOf(partition), keptBelowOf(partition)))
+        return [];
       taken.add(entry.id);
       if (this.#options.homes()?.divert(entry)) return [];
       return { partition, stored: storedEventOf(entry) };

@@ -60,6 +60,7 @@ export function completeSubscription(given: NotingSubscription) {
     onAssigned: (listener: () => void) => given.onAssigned?.(listener) ?? (() => {}),
     handovers: given.handovers,
     seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
+    keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
     isFull: () => given.isFull?.() === true,
     problem: () => given.problem?.() ?? null,
     joined: () => given.joined?.() ?? Promise.resolve(),

@@ -266,7 +266,8 @@ export class ConsumerGroup {
     const chosen = this.#options.partitions.filter(({ index }) => partition === undefined || index === partition);
     await this.#setOffsets(chosen, async (one) => {
       const committed = await this.#committedAt(one, place);
-      return { ...committed, seek: this.#offsets.nextSeek(one.index) };
+      const isToStart = place !== 'end' && one.start > 0 && committed.offset <= one.start;
+      return { ...committed, seek: this.#offsets.nextSeek(one.index), ...(isToStart ? { keptBelow: one.start } : {}) };
     });
   }
 

@@ -43,7 +43,7 @@ interface GroupMemberOptions {
   readonly topic: string;
   /** See `Delivery`. Called once the member has a partition. */
   readonly topicId: () => string | undefined;
-  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry' | 'seekOf'>;
+  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry' | 'seekOf' | 'keptBelowOf'>;
   readonly onProblem: (text: string) => void;
 }
 
@@ -116,6 +116,10 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   seekOf(partition: number): number {
     return this.#commits.seekOf(partition);
+  }
+
+  keptBelowOf(partition: number): number {
+    return this.#commits.keptBelowOf(partition);
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -25,7 +25,7 @@ export class GroupOffsets {
   readonly #pathOf: (partition: number) => string;
   readonly #onApplied: (partition: number, committed: CommittedOffset) => void;
   readonly #known = new Map<number, KnownOffset>();
-  readonly #seeks = new Map<number, number>();
+  readonly #seeks = new Map<number, Pick<CommittedOffset, 'seek' | 'keptBelow'>>();
   /** By partition, the last release. Not `SerialQueues`: a commit locks all its partitions with one promise. */
   readonly #releases = new Map<number, Promise<void>>();
   #accepted: Promise<void> = Promise.resolve();
@@ -112,7 +112,11 @@ export class GroupOffsets {
 
   /** See `Subscription.seekOf`. It survives `forget`, because a seek moves the partition, which is then read again. */
   seekOf(partition: number): number {
-    return this.#seeks.get(partition) ?? 0;
+    return this.#seeks.get(partition)?.seek ?? 0;
+  }
+
+  keptBelowOf(partition: number): number {
+    return this.#seeks.get(partition)?.keptBelow ?? 0;
   }
 
   /** The value of `seek` for an offset that is set now. */
@@ -122,15 +126,17 @@ export class GroupOffsets {
 
   #keep(partition: number, known: KnownOffset): void {
     this.#known.set(partition, known);
-    this.#seeks.set(partition, known.committed.seek ?? 0);
+    this.#seeks.set(partition, known.committed);
   }
 
-  /** Every commit carries `seek` and `notesFrom` forward. A Kafka client that commits where a pipeline did is a tool that sets the offset. */
+  /** Every commit carries `seek`, its `keptBelow` and `notesFrom` forward. A Kafka client that commits where a pipeline did is a tool that sets the offset. */
   #withSeek(partition: number, committed: CommittedOffset): CommittedOffset {
     const before = this.#known.get(partition)?.committed;
     const isByTool = committed.client !== undefined && before !== undefined && before.client === undefined;
     const seek = isByTool ? this.nextSeek(partition) : (committed.seek ?? before?.seek);
     const notesFrom = committed.notesFrom ?? before?.notesFrom;
+    const keptBelow = seek === before?.seek ? before?.keptBelow : committed.keptBelow;
+    if (keptBelow !== undefined) return { ...committed, seek, keptBelow, notesFrom };
     return seek === committed.seek && notesFrom === committed.notesFrom ? committed : { ...committed, seek, notesFrom };
   }
 

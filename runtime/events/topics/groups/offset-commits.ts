@@ -97,6 +97,10 @@ export class OffsetCommits {
     return this.#options.offsets.seekOf(partition);
   }
 
+  keptBelowOf(partition: number): number {
+    return this.#options.offsets.keptBelowOf(partition);
+  }
+
   /** See `CommitPace`. */
   hurry(): void {
     this.#pace.hurry();
