@@ -22,8 +22,8 @@ import type { WorkflowRun } from './run-state.ts';
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 const STATUSES: readonly unknown[] = ['running', 'held', ...ENDS];
 const COMMANDS_AT_ONCE = 200;
-/** How long a cancel waits for a worker, which may be down. */
-const CANCEL_WAIT_MS = 2000;
+/** How long a short call waits for a worker, which may be down. */
+const WORKER_WAIT_MS = 2000;
 /** `result` asks again after this time, and after a pause if the worker is away. */
 const ASK = { againMs: 3_600_000, pauseMs: 250 };
 
@@ -157,7 +157,8 @@ export class Runs<Data = unknown, Result = unknown> {
     check('result', options, ['timeoutMs', 'signal']);
     const { timeoutMs = Infinity, signal } = options;
     const deadline = { leftMs: timeoutMs, signal };
-    let outcome: RunOutcome | undefined;
+    // With 0 it does not wait for the run, but still has to ask.
+    let outcome = timeoutMs === 0 ? await this.#ask(key, undefined, { leftMs: WORKER_WAIT_MS, signal }) : undefined;
     while (outcome === undefined || outcome.status === 'open') {
       if (deadline.leftMs <= 0) throw await this.#timeoutError(key, timeoutMs, outcome);
       outcome = (await this.#ask(key, outcome?.run, deadline)) ?? outcome;
@@ -211,7 +212,7 @@ export class Runs<Data = unknown, Result = unknown> {
     const to = { workflow: this.#definition.name, pipeline: this.#pipeline };
     await this.send(which, COMMANDS.cancel, { ...options, to });
     // So a `resume` after this call cannot overtake it.
-    await this.#request(which, COMMANDS.cancel, { ...options, unless: to }, { timeoutMs: CANCEL_WAIT_MS }).catch(
+    await this.#request(which, COMMANDS.cancel, { ...options, unless: to }, { timeoutMs: WORKER_WAIT_MS }).catch(
       (error: unknown) => {
         // There is no such pipeline. After any other error, the stored cancel still counts.
         if (propertiesOf(error).name === 'RangeError') throw error;
@@ -322,7 +323,7 @@ export class Runs<Data = unknown, Result = unknown> {
     // The worker may have gone since.
     const run =
       outcome &&
-      (await Promise.race([this.get(key).catch(() => {}), pause(CANCEL_WAIT_MS, undefined, { ref: false })]));
+      (await Promise.race([this.get(key).catch(() => {}), pause(WORKER_WAIT_MS, undefined, { ref: false })]));
     const why = run?.status === 'held' ? `. It is held: ${run.error}` : outcome ? '' : '. No worker has responded';
     return new RequestError('timeout', `${this.#nameOf(key)} has not ended within ${timeoutMs} ms${why}`);
   }

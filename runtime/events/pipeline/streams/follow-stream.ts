@@ -41,8 +41,11 @@ export function followStream(
       due.added ||= hasMore;
       return reader;
     };
+    let hasExisted = false;
+    const isGoneIn = (records: KeyStore): boolean => hasExisted && records.key(key)?.text == null;
     const endIn = (records: KeyStore): string | undefined => {
       const status = parseKeyRecord(records.key(key)?.text ?? null).labels?.status;
+      hasExisted ||= status !== undefined;
       return whole?.untilStatus.find((one) => one === status);
     };
     const follow = async (): Promise<void> => {
@@ -64,11 +67,15 @@ export function followStream(
         } else if (due.status) {
           // In one read, so that no chunk is left behind.
           due.status = false;
-          const [data, page] = await keys.query((records) => [endIn(records), readStream(records, reader)] as const);
+          const [data, isGone, page] = await keys.query(
+            (records) => [endIn(records), isGoneIn(records), readStream(records, reader)] as const,
+          );
           reader = emit(page);
           due.status ||= page.hasMore;
-          if (data === undefined || page.hasMore) continue;
-          subscriber.next({ id: ENDED, task: null, type: 'ended', data });
+          if ((data === undefined && !isGone) || page.hasMore) continue;
+          // An erased key has no status to end with.
+          if (data === undefined) emit(await keys.query((records) => endVanished(records, reader)));
+          else subscriber.next({ id: ENDED, task: null, type: 'ended', data });
           subscriber.complete();
         } else await new Promise<void>((resolve) => (wake = resolve));
       }

@@ -88,4 +88,29 @@ t("a start that the worker's schema refuses does not get the result of an earlie
   assert.equal([await resultOf(3), topology.deadLetters().length], [3, 1]);
 });
 
+t('with a timeout of 0, result asks once', async () => {
+  topology = await testTopology({ propagator: 'log', handlers: [order] });
+  const runs = runsOf(topology, order);
+  await runs.start(1, k);
+  assert.match(await failure(runs.result('k', { timeoutMs: 0 })), /has not ended within 0 ms$/);
+  await topology.advance(20 * MINUTE);
+  assert.is(await runs.result('k', { timeoutMs: 0 }), 1);
+});
+
+t('a stream waits for its run, and completes when its key is erased', async () => {
+  topology = await testTopology({ propagator: 'log', handlers: [order] });
+  const runs = runsOf(topology, order);
+  let isOpen = true;
+  const ended = runs
+    .stream('k')
+    .forEach(() => {})
+    .then(() => (isOpen = false));
+  await topology.advance(MINUTE);
+  await runs.start(1, k);
+  await topology.advance(MINUTE);
+  assert.ok(isOpen);
+  await topology.erase('k');
+  await ended;
+});
+
 t.run();
