@@ -1,6 +1,7 @@
 /** The events that a key keeps until a `waitFor` takes them: how many, and for how long. */
 
-import { type CloudEvent, type Handling, NonRetryableError } from '../../core/hooks/index.ts';
+import type { CloudEvent, Handling } from '../../core/hooks/index.ts';
+import { UsageError } from './errors.ts';
 import { RUN_MAX, type Run, type StoredEvent } from './run.ts';
 import type { Turn } from './turn.ts';
 import { copyOf } from './values.ts';
@@ -11,7 +12,7 @@ const NOT_STARTED_MAX = { events: 100, bytes: 4_000_000 } as const;
 /** A cancel can overtake its start. A much older one was meant for something else. */
 const CANCEL_KEEP_MS = 3_600_000;
 
-/** @throws NonRetryableError if no wait takes the event, and the key has no room for it */
+/** @throws UsageError if no wait takes the event, and the key has no room for it */
 export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: number): Promise<void> {
   const { run } = turn;
   const { workflow, warn } = turn.cached.services;
@@ -30,7 +31,7 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   turn.cached.replay?.waiting.forget(early);
   // Otherwise each further event of a flood would read the whole run again.
   if (!run.hasChanges && !run.head.stuck && !run.head.undoing) turn.cached.token = run.head.token;
-  throw new NonRetryableError(
+  throw new UsageError(
     `no waitFor has asked for event ${type}, and this key keeps at most ${max.events} early events and ${max.bytes} bytes: redrive it once the run waits`,
   );
 }

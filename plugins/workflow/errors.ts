@@ -21,7 +21,10 @@ export class UnsupportedError extends UsageError {}
 export function isDeclared(error: unknown): boolean {
   // Clients set `retryable: false` also for an expired session or token. The name covers another copy of the class.
   const isFinal = error instanceof NonRetryableError || propertiesOf(error).name === 'NonRetryableError';
-  return error instanceof StepError || (isFinal && !(error instanceof UsageError));
+  return (
+    error instanceof StepError ||
+    (isFinal && !(error instanceof UsageError) && propertiesOf(error).isFromRuntime !== true)
+  );
 }
 
 export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'> {

@@ -32,7 +32,7 @@ import {
   withdrawsJob,
 } from './commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent, storedAtMsOf } from './early-events.ts';
-import { messageOf, propertiesOf } from './errors.ts';
+import { messageOf, propertiesOf, UsageError } from './errors.ts';
 import { BegunJobs, stepOfJob } from './job-rules.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { onFailureStep } from './on-failure.ts';
@@ -115,7 +115,7 @@ export class WorkflowHandler {
     else if ((type === cancelOn && head.status !== 'not-started') || withdrawsJob(turn, event)) {
       if (!cancelRun(turn, cancelText(type))) this.#ignore(event, call);
     } else if (this.#workflow.isJob && event.withdraws === undefined)
-      throw new NonRetryableError(
+      throw new UsageError(
         `a job takes only events of the type ${JSON.stringify(startOn)}, found ${JSON.stringify(type)}`,
       );
     else if (keepsEventForNext(turn.run)) return false;

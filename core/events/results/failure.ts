@@ -21,6 +21,13 @@ export class NonRetryableError extends Error {
   }
 }
 
+/** The runtime's own `NonRetryableError`, as for a value that is too large. No handler has declared it, so it undoes no run. */
+export class RefusedError extends NonRetryableError {
+  get isFromRuntime(): true {
+    return true;
+  }
+}
+
 /** Throw this from a handler to delay the next attempt by at least `retryAfterMs`. */
 export class RetryLaterError extends Error {
   readonly retryAfterMs: number;
@@ -71,7 +78,7 @@ export interface Failure {
   readonly retryAfterMs?: number;
   /** The stack trace of the error and its causes (see `stackOf`). Absent if no error was thrown. */
   readonly stack?: string | undefined;
-  /** It is a `NonRetryableError`, and not only an error with `retryable: false`. */
+  /** It is the handler's own `NonRetryableError`, and not only an error with `retryable: false`. */
   readonly isDeclared?: true;
   /** A dependency of the handler is down. */
   readonly isUnavailable?: true;
@@ -85,6 +92,7 @@ const RETRY_AFTER_MS_MAX = 3_600_000;
 export function failureOf(error: unknown): Failure {
   const facts = propertiesOf(error);
   const { retryAfterMs, code } = facts;
+  const isFinal = error instanceof NonRetryableError || facts.name === 'NonRetryableError';
   return {
     message: messageOf(error),
     retryable: facts.retryable !== false,
@@ -93,7 +101,7 @@ export function failureOf(error: unknown): Failure {
     ...(typeof retryAfterMs === 'number' && !Number.isNaN(retryAfterMs)
       ? { retryAfterMs: Math.min(Math.max(0, retryAfterMs), RETRY_AFTER_MS_MAX) }
       : {}),
-    ...(error instanceof NonRetryableError || facts.name === 'NonRetryableError' ? { isDeclared: true } : {}),
+    ...(isFinal && facts.isFromRuntime !== true ? { isDeclared: true } : {}),
     ...(facts.unavailable === true ? { isUnavailable: true } : {}),
     ...(facts.rateLimited === true ? { isRateLimited: true } : {}),
   };

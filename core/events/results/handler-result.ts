@@ -17,7 +17,7 @@ import { parseLabels } from '../labels/labels.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
 import type { Lineage } from '../tasks/lineage.ts';
-import { NonRetryableError } from './failure.ts';
+import { RefusedError } from './failure.ts';
 import { type CalledDelivery, type RepliedResult, withBatchReplies, withReplies } from './reply.ts';
 
 const NOTHING: HandlerResult = Object.freeze({});
@@ -70,7 +70,7 @@ export function checkResult(
   const labelled = labels === undefined ? key.record : merged(key.record, { labels: parseLabels(labels) });
   const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage, key.by);
   if (after.timers.length > 0 && !key.hasOnTimer)
-    throw new NonRetryableError('the handler sets a timer, but has no onTimer');
+    throw new RefusedError('the handler sets a timer, but has no onTimer');
   const record = keyRecordText(after, (name) =>
     warn('function', `state and timers hold JSON, so ${name} is not stored: it is a function`),
   );

@@ -19,7 +19,7 @@ import type { StandardIssue } from '../../kit/standard-schema.ts';
 import { hasFields } from '../envelope/envelope.ts';
 import { importedLineage, ORDER_DIGITS } from '../tasks/lineage.ts';
 import { endText, type NewTask, type PlainError, TASK_VALUE_MAX, type TaskChange } from '../tasks/task-record.ts';
-import { failureOf, NonRetryableError, RETRY_SETTINGS } from './failure.ts';
+import { failureOf, RETRY_SETTINGS, RefusedError } from './failure.ts';
 
 const TASKS_MAX = 1000;
 const NAME_MAX = 1024;
@@ -59,25 +59,24 @@ const PROGRESS = object({
 /** It checks the `request` of a setting. */
 type Identify = (name: string, request: unknown) => Pick<NewTask, 'id' | 'lineage' | 'order' | 'unsent'>;
 
-/** @param from  only `setState` takes the settings of an export @throws NonRetryableError that names the task */
+/** @param from  only `setState` takes the settings of an export @throws RefusedError that names the task */
 export function taskChangesOf(
   settings: unknown,
   from: 'handler' | 'setState',
   identify: Identify,
 ): readonly TaskChange[] {
-  if (!hasFields(settings))
-    throw new NonRetryableError('tasks: expected an object with a setting or null for each name');
+  if (!hasFields(settings)) throw new RefusedError('tasks: expected an object with a setting or null for each name');
   const named = Object.entries(settings).filter(([, setting]) => setting !== undefined);
   if (named.length > TASKS_MAX)
-    throw new NonRetryableError(
+    throw new RefusedError(
       `tasks: one result names ${named.length}, more than ${TASKS_MAX}: start the rest from onTask`,
     );
   return named.map(([name, setting]) => {
     if (name.length > NAME_MAX)
-      throw new NonRetryableError(`tasks: a name has ${name.length} characters, more than ${NAME_MAX}`);
+      throw new RefusedError(`tasks: a name has ${name.length} characters, more than ${NAME_MAX}`);
     const at = `tasks.${name}`;
     if (setting === null) return { name, task: null };
-    if (!hasFields(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
+    if (!hasFields(setting)) throw new RefusedError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     if (setting.redrive === true && Object.keys(setting).length === 1) return { name, task: null, redrives: true };
     const { progress, ...rest } = setting;
     const parsed = parseSetting(at, from === 'setState' ? rest : setting);
@@ -94,14 +93,12 @@ function parseSetting(
   setting: Readonly<Record<string, unknown>>,
 ): Pick<NewTask, 'data' | 'timeoutMs' | 'retry' | 'limiter'> {
   const unknown = Object.keys(setting).find((name) => !NAMES.includes(name) && setting[name] !== undefined);
-  if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
+  if (unknown !== undefined) throw new RefusedError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
   const { data, timeoutMs, retry = {}, limiter, request } = setting;
   if (request !== undefined && setting.retry !== undefined)
-    throw new NonRetryableError(`${at}.retry: a request is sent once, and the pipeline that replies retries its event`);
+    throw new RefusedError(`${at}.retry: a request is sent once, and the pipeline that replies retries its event`);
   if (request !== undefined && limiter !== undefined)
-    throw new NonRetryableError(
-      `${at}.limiter: a request is not limited: give the limiter to the handler that replies`,
-    );
+    throw new RefusedError(`${at}.limiter: a request is not limited: give the limiter to the handler that replies`);
   const options =
     request === undefined ? read(OPTIONS, { timeoutMs, retry, limiter }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
   return { data: taskValueText(data, `${at}.data`, DATA_MAX), ...options };
@@ -119,7 +116,7 @@ function parseProgress(at: string, progress: unknown): NonNullable<TaskChange['i
   const { value, chunks = [], ...given } = propertiesOf(progress);
   const { end: type, ...fields } = read(PROGRESS, given, at);
   const text = taskValueText(value, `${at}.value`);
-  if (!Array.isArray(chunks)) throw new NonRetryableError(`${at}.chunks: expected a list`);
+  if (!Array.isArray(chunks)) throw new RefusedError(`${at}.chunks: expected a list`);
   const lines = JSON.parse(taskValueText(chunks, `${at}.chunks`))
     .map((chunk: unknown) => JSON.stringify(chunk))
     .join('\n');
@@ -132,19 +129,19 @@ function read<Value>(field: Field<Value>, given: unknown, at: string): Value {
   const issues: StandardIssue[] = [];
   const value = field.read(given, [at], issues);
   if (value !== undefined && issues.length === 0) return value;
-  throw new NonRetryableError(issues.map(({ path = [], message }) => `${path.join('.')}: ${message}`).join('; '));
+  throw new RefusedError(issues.map(({ path = [], message }) => `${path.join('.')}: ${message}`).join('; '));
 }
 
-/** @returns JSON, or '' for undefined @throws NonRetryableError if it is too large, or JSON cannot express it */
+/** @returns JSON, or '' for undefined @throws RefusedError if it is too large, or JSON cannot express it */
 export function taskValueText(value: unknown, what: string, max = TASK_VALUE_MAX): string {
   let text: string | undefined;
   try {
     text = losslessJson(value, 'tasks');
   } catch (error) {
-    throw new NonRetryableError(`${what}: ${plainErrorOf(error).message}`);
+    throw new RefusedError(`${what}: ${plainErrorOf(error).message}`);
   }
   if ((text?.length ?? 0) <= max) return text ?? '';
-  throw new NonRetryableError(`${what} takes ${text.length} characters as JSON, more than ${max}`);
+  throw new RefusedError(`${what} takes ${text.length} characters as JSON, more than ${max}`);
 }
 
 export function plainErrorOf(thrown: unknown, causesLeft = CAUSES_MAX): PlainError {

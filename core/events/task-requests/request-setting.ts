@@ -5,7 +5,7 @@ import { messageOf } from '../../kit/errors.ts';
 import { unknownKey } from '../../kit/fields.ts';
 import type { EmittedEvent } from '../contracts.ts';
 import { isRecord } from '../envelope/envelope.ts';
-import { NonRetryableError } from '../results/failure.ts';
+import { RefusedError } from '../results/failure.ts';
 import { parseEmitted } from '../results/handler-result.ts';
 import type { Lineage } from '../tasks/lineage.ts';
 
@@ -13,7 +13,7 @@ import type { Lineage } from '../tasks/lineage.ts';
 const KEY_MAX = 4096;
 const NAMES = ['topic', 'event', 'pipeline', 'idFrom', 'staysOpen', 'repeat'];
 
-/** @throws NonRetryableError that begins with `at` */
+/** @throws RefusedError that begins with `at` */
 export function parseRequest(
   at: string,
   request: unknown,
@@ -24,16 +24,16 @@ export function parseRequest(
   readonly staysOpen: boolean;
   readonly repeat: number;
 } {
-  if (!isRecord(request)) throw new NonRetryableError(`${at}: expected { topic, event }`);
+  if (!isRecord(request)) throw new RefusedError(`${at}: expected { topic, event }`);
   const unknown = Object.keys(request).find((name) => !NAMES.includes(name) && request[name] !== undefined);
-  if (unknown === 'timeoutMs') throw new NonRetryableError(`${at}.timeoutMs: put it beside request`);
-  if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
+  if (unknown === 'timeoutMs') throw new RefusedError(`${at}.timeoutMs: put it beside request`);
+  if (unknown !== undefined) throw new RefusedError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
   const { pipeline, staysOpen = false, repeat = 0 } = request;
-  if (typeof staysOpen !== 'boolean') throw new NonRetryableError(`${at}.staysOpen: expected true or false`);
+  if (typeof staysOpen !== 'boolean') throw new RefusedError(`${at}.staysOpen: expected true or false`);
   if (typeof repeat !== 'number' || !Number.isSafeInteger(repeat) || repeat < 0)
-    throw new NonRetryableError(`${at}.repeat: expected a count`);
+    throw new RefusedError(`${at}.repeat: expected a count`);
   if (pipeline !== undefined && typeof pipeline !== 'string')
-    throw new NonRetryableError(`${at}.pipeline: expected the name of a pipeline`);
+    throw new RefusedError(`${at}.pipeline: expected the name of a pipeline`);
   try {
     const emitted = clone(parseEmitted(request, at));
     const { length } = String(emitted.event.partitionkey);
@@ -44,6 +44,6 @@ export function parseRequest(
       Object.assign(emitted.event, { priority: Number(priority) });
     return { emitted, pipeline, staysOpen, repeat };
   } catch (error) {
-    throw new NonRetryableError(messageOf(error));
+    throw new RefusedError(messageOf(error));
   }
 }

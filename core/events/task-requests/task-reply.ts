@@ -10,7 +10,7 @@
  */
 
 import { earlierReply, keyOfReplyNote, replyNoteText } from '../results/earlier-reply.ts';
-import { NonRetryableError } from '../results/failure.ts';
+import { RefusedError } from '../results/failure.ts';
 import { ID_MAX, type Reply, type RequestError, refusalMessage, TASK_REQUEST } from '../results/reply.ts';
 import type { KeyStore } from '../state/key-store.ts';
 import { keyNoteRange, type Note, type StoreRecord } from '../state/record-format.ts';
@@ -38,7 +38,7 @@ export interface RequestEnd {
 export function taskReplyId({ caller, taskId }: TaskAddress): string {
   const id = `${TASK_REQUEST}${caller}/${taskId}`;
   if (id.length <= ID_MAX) return id;
-  throw new NonRetryableError(`the pipeline's name is ${id.length - ID_MAX} characters too long to send requests`);
+  throw new RefusedError(`the pipeline's name is ${id.length - ID_MAX} characters too long to send requests`);
 }
 
 export function replyNoteOf({ caller, taskId }: TaskAddress, kind: ReplyNoteKind = 'reply'): string {

@@ -7,7 +7,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope/plain-record.ts';
-import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { RefusedError } from '../../../../core/events/results/failure.ts';
 import {
   type CheckedResult,
   checkBatchResult,
@@ -220,11 +220,11 @@ function callMethod(handler: TaskHandler, handling: Call, timer: Timer | null): 
   }
   if (ended !== undefined) return callOnTask(handler, ended, handling);
   if (timer === null) {
-    if (handler.handle === undefined) throw new NonRetryableError('the handler has neither handle nor handleBatch');
+    if (handler.handle === undefined) throw new RefusedError('the handler has neither handle nor handleBatch');
     return handler.handle(event, handling);
   }
   if (handler.onTimer === undefined)
-    throw new NonRetryableError(`timer ${timer.name} is due, and the handler has no onTimer`);
+    throw new RefusedError(`timer ${timer.name} is due, and the handler has no onTimer`);
   return handler.onTimer(timer, handling);
 }
 
@@ -247,7 +247,7 @@ function callWithState(
 ): Maybe<CheckedResult> {
   const { handler, state: schema, clock, declares, callMain } = loaded;
   const { event, key } = handling;
-  if (key === null) throw new NonRetryableError('the handler has state, so each event needs a key: set partitionkey');
+  if (key === null) throw new RefusedError('the handler has state, so each event needs a key: set partitionkey');
   const before = parseKeyRecord(text);
   const timer = timerIn(event);
   if (timer !== null && !isFiring(handling)) {
@@ -289,7 +289,7 @@ function callWithState(
 /** The handler is not called, and the stored state is not checked: it may be what needs the repair. */
 function setState(loaded: LoadedHandler, handling: Call, record: string | null, warn: WarnOnce): Maybe<CheckedResult> {
   const { state, declares, callMain } = loaded;
-  if (state === null) throw new NonRetryableError('the handler no longer has state');
+  if (state === null) throw new RefusedError('the handler no longer has state');
   const [key, change] = [handling.key ?? '', handling.event.data as StateChange];
   const resolved =
     callMain && (change.note !== undefined || declares?.view !== undefined)
@@ -317,7 +317,7 @@ function applyChange(
   // What an earlier version of the handler has left can still be deleted.
   for (const name of ['entries', 'labels', 'tasks'] as const)
     if (change[name] != null && !declares?.[name])
-      throw new NonRetryableError(`the handler has no ${name}: declare ${name}: true in defineHandler`);
+      throw new RefusedError(`the handler has no ${name}: declare ${name}: true in defineHandler`);
   const called = {
     text,
     record: parseKeyRecord(text),
@@ -355,7 +355,7 @@ export function checkState(schema: LoadedHandler['state'], state: unknown, what:
       const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
       return names.length === 0 ? message : `${names.join('.')}: ${message}`;
     });
-    const error = new NonRetryableError(`${what} does not match the handler's schema: ${issues.join('; ')}`);
+    const error = new RefusedError(`${what} does not match the handler's schema: ${issues.join('; ')}`);
     throw Object.assign(error, { code: 'invalid-state' });
   });
 }

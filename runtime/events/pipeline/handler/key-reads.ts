@@ -2,7 +2,7 @@
 
 import type { EntriesOptions, Entry } from '../../../../core/events/entries/entries.ts';
 import type { EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
-import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { RefusedError } from '../../../../core/events/results/failure.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import type { StateChange } from '../../../../core/events/state/set-state.ts';
 import type { Entries } from '../../../../core/hooks/key-access.ts';
@@ -39,7 +39,7 @@ export function entriesOf(key: string, callMain: CallMain): Entries {
 }
 
 export const UNDECLARED_ENTRIES = entriesOf('', async () => {
-  throw new NonRetryableError('the handler reads entries: declare entries: true in defineHandler');
+  throw new RefusedError('the handler reads entries: declare entries: true in defineHandler');
 });
 
 /** The main thread's side of `entriesOf`. */

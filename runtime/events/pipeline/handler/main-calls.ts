@@ -5,7 +5,7 @@
  * and calls begin in their order. Requests and responses are plain data. An error keeps its message, and whether it is retried.
  */
 
-import { type Failure, failureOf, NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { type Failure, failureOf, RefusedError } from '../../../../core/events/results/failure.ts';
 
 export interface MainRequest {
   /** 0: it needs no response. */
@@ -90,7 +90,7 @@ export class MainServices {
   async respond({ id, name, input }: MainRequest): Promise<MainResponse> {
     try {
       const service = this.#services.get(name);
-      if (service === undefined) throw new NonRetryableError(`${name} needs a running pipeline`);
+      if (service === undefined) throw new RefusedError(`${name} needs a running pipeline`);
       return { type: 'response', id, output: await service(input as never) };
     } catch (error) {
       return { type: 'response', id, failure: failureOf(error) };
@@ -101,5 +101,5 @@ export class MainServices {
 const CLOSED: Failure = { message: 'the pipeline was closed', retryable: true };
 
 function errorOf({ message, retryable }: Failure): Error {
-  return retryable ? new Error(message) : new NonRetryableError(message);
+  return retryable ? new Error(message) : new RefusedError(message);
 }

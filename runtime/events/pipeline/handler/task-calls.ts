@@ -5,7 +5,7 @@
  * then is discarded, and a call that still runs continues unobserved: ending its thread would interrupt all other tasks.
  */
 
-import { failureOf, NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { failureOf, RefusedError } from '../../../../core/events/results/failure.ts';
 import { plainErrorOf, taskValueText } from '../../../../core/events/results/task-changes.ts';
 import { type AttemptEnd, attemptFailure } from '../../../../core/events/scheduling/task-retry.ts';
 import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
@@ -128,7 +128,7 @@ export class TaskCalls {
       write: writes.write,
     };
     signal.throwIfAborted();
-    if (handler.runTask === undefined) throw new NonRetryableError('the handler has no runTask');
+    if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');
     const run = (): unknown => handler.runTask?.({ name, key, data: valueIn(task.data) }, context);
     return await (contexts && enter ? enter(contexts, run) : run());
   }

@@ -1,6 +1,6 @@
 /** Tasks in the calls of a key: the outcome that `onTask` gets, and the tasks that a result starts. */
 
-import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { RefusedError } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
 import { STAYS_OPEN } from '../../../../core/events/results/reply.ts';
 import { errorFrom, taskChangesOf } from '../../../../core/events/results/task-changes.ts';
@@ -37,7 +37,7 @@ export function outcomeOf({ task, end }: EndedTask): TaskOutcome {
 export function callOnTask(handler: TaskHandler, ended: EndedTask, handling: Handling): unknown {
   const { task, end } = ended;
   if (handler.onTask !== undefined || end.type !== 'failed') return handler.onTask?.(outcomeOf(ended), handling);
-  throw new NonRetryableError(`task ${task.name} has failed, and the handler has no onTask: ${end.error.message}`);
+  throw new RefusedError(`task ${task.name} has failed, and the handler has no onTask: ${end.error.message}`);
 }
 
 interface Starter {
@@ -46,7 +46,7 @@ interface Starter {
   readonly clock: Clock;
 }
 
-/** Adds the `tasks` and `stream` of what a handler has returned. @throws NonRetryableError if they are invalid */
+/** Adds the `tasks` and `stream` of what a handler has returned. @throws RefusedError if they are invalid */
 export function withTasks(
   given: CheckedResult,
   returned: unknown,
@@ -71,7 +71,7 @@ export function withTasks(
     };
   });
   if (handler.runTask === undefined && tasks.some(({ task }) => task !== null && !task.unsent && !task.request))
-    throw new NonRetryableError('the handler starts a task, but has no runTask');
+    throw new RefusedError('the handler starts a task, but has no runTask');
   return tasks.length === 0
     ? checked
     : { ...checked, result: merged(checked.result, events.length > 0 ? { tasks, events } : { tasks }) };

@@ -6,7 +6,7 @@
  * share a few commits per second (E373).
  */
 
-import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { RefusedError } from '../../../../core/events/results/failure.ts';
 import { taskValueText } from '../../../../core/events/results/task-changes.ts';
 import type { ChunkPosition } from '../../../../core/events/streams/stream-notes.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
@@ -71,7 +71,7 @@ export class TaskWrites {
     const line = taskValueText(chunk, 'the chunk', CHUNK_MAX) || 'null';
     const chars = line.length + 1;
     if (this.#unstored + chars > UNSTORED_MAX)
-      throw new NonRetryableError(
+      throw new RefusedError(
         `more than ${UNSTORED_MAX} characters of chunks are not stored yet: await a checkpoint from time to time`,
       );
     if (this.#batch === null || this.#batch.chars + chars > BATCH_CHARS) this.#batch = this.#addBatch();

@@ -1,6 +1,6 @@
 /** The named limiters of a process: their timers, their log lines and their status. They outlive reloads. */
 
-import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { RefusedError } from '../../../../core/events/results/failure.ts';
 import type { Limits } from '../../../../core/events/scheduling/handling-limits.ts';
 import {
   type LimiterHold,
@@ -41,7 +41,7 @@ export class Limiters {
     addRecords: ({ result }) => {
       for (const { name, task } of result.tasks ?? []) {
         if (task?.limiter === undefined || this.#byName.get(task.limiter)?.shared.limits) continue;
-        throw new NonRetryableError(`tasks.${name}.limiter: ${missing(task.limiter)}`);
+        throw new RefusedError(`tasks.${name}.limiter: ${missing(task.limiter)}`);
       }
     },
   };

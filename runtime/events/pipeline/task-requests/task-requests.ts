@@ -5,7 +5,7 @@
  */
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
-import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { RefusedError } from '../../../../core/events/results/failure.ts';
 import { asRequest } from '../../../../core/events/results/reply.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { FORGOTTEN_PATH, forgottenIn, isForgotten } from '../../../../core/events/task-requests/forgotten.ts';
@@ -88,7 +88,7 @@ export class TaskRequests {
     return `requests wait for the removed pipeline ${missing}: add it again, or run "threadkeeper events forget"`;
   }
 
-  /** Only the main thread knows which pipeline replies. Idempotent. @throws NonRetryableError that names the task */
+  /** Only the main thread knows which pipeline replies. Idempotent. @throws RefusedError that names the task */
   address({ result }: Commit): void {
     if (!result.tasks?.some(({ task }) => task?.unsent ?? task?.request)) return;
     const events = [...(result.events ?? [])];
@@ -96,7 +96,7 @@ export class TaskRequests {
       try {
         return change.imported === undefined ? this.#send(change, events) : this.#import(change);
       } catch (error) {
-        throw new NonRetryableError(`tasks.${change.name}.request: ${messageOf(error)}`);
+        throw new RefusedError(`tasks.${change.name}.request: ${messageOf(error)}`);
       }
     });
     Object.assign(result, { tasks, events });

@@ -1,7 +1,7 @@
 /** With a `version`, only a `NonRetryableError` undoes a run. Clients set `retryable: false` also for an expired session or token. */
 
 import { defineHandler, fields, NonRetryableError, number } from '../../../../core/hooks/index.ts';
-import { defineWorkflow, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, runsOf } from '../../../../plugins/workflow/index.ts';
 import { testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
@@ -47,5 +47,42 @@ for (const key of ['run', 'step', 'call'])
       }
     });
   }
+
+const BIG = 'x'.repeat(5_000_000);
+const job = defineJob({ name: 'job', run: (_, { write }) => write(BIG) });
+const refused = defineWorkflow({
+  name: 'refused',
+  version: 1,
+  async run(_, { key, step, call }) {
+    if (key === 'an oversized chunk') await step('a', ({ write }) => write(BIG));
+    if (key === 'an oversized checkpoint') await step('a', ({ checkpoint }) => checkpoint(BIG));
+    if (key === 'an oversized result') await step('a', () => BIG);
+    if (key === 'a call without a key') await call('a', 'child', { type: 'go' });
+    if (key === "a job's chunk") await call('a', 'job', { type: 'start', partitionkey: key });
+    if (key === "a job's event type") await call('a', 'job', { type: 'go', partitionkey: key });
+  },
+});
+
+for (const key of [
+  'an oversized chunk',
+  'an oversized checkpoint',
+  'an oversized result',
+  'a call without a key',
+  "a job's chunk",
+  "a job's event type",
+])
+  t(`if the runtime refuses ${key}, the run is held, also after a retry`, async () => {
+    const topology = await testTopology({ propagator: 'log', handlers: [refused, child, job] });
+    try {
+      const runs = runsOf(topology, refused);
+      for (const act of [() => runs.start(null, { key }), () => runs.retry(key)]) {
+        await act();
+        await topology.advance(60_000);
+        assert.is((await runs.get(key))?.status, 'held');
+      }
+    } finally {
+      await topology.close();
+    }
+  });
 
 t.run();
