@@ -62,6 +62,8 @@ export interface HealthReport {
 export interface StepContext {
   /** Name of the pipeline, unique in the process. After a rename it is still the first name, so you can store it. */
   readonly pipeline: string;
+  /** For handlers: the pipeline's current name, and its former ones. */
+  readonly pipelineNames?: readonly string[] | undefined;
   readonly topic: string;
   /**
    * For propagators: what the topic is used for. Defaults to `events`.

@@ -26,14 +26,12 @@ export function isCommand({ type }: CloudEvent): boolean {
 }
 
 /**
- * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its workflow in `to`.
- * The request after it has the same in `unless`, and so acts only for a worker that does not know these names, as during a rename.
+ * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
+ * The request after it has the same in `unless`, and so acts only for a worker that does not know this name, as during a rename.
  */
-export function isCommandFor({ event, replyId }: Delivery, workflows: readonly unknown[], pipeline: string): boolean {
+export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
   const { to, unless } = propertiesOf(event.data);
-  const isOurs = (names: unknown): boolean =>
-    names !== undefined &&
-    (workflows.includes(propertiesOf(names).workflow) || propertiesOf(names).pipeline === pipeline);
+  const isOurs = (address: unknown): boolean => pipelineNames.includes(propertiesOf(address).pipeline);
   return replyId === undefined ? isOurs(to) : !isOurs(unless);
 }
 

@@ -95,10 +95,7 @@ export class WorkflowHandler {
   }
 
   #skips(call: Call): boolean {
-    return (
-      isCommand(call.event) &&
-      !isCommandFor(call, [this.#workflow.name, stateIn(call)?.workflow], this.#context.pipeline)
-    );
+    return isCommand(call.event) && !isCommandFor(call, this.#context.pipelineNames ?? [this.#context.pipeline]);
   }
 
   /** @returns false for an event that the run has to keep for a wait */

@@ -209,7 +209,7 @@ export class Runs<Data = unknown, Result = unknown> {
       checkSelection('cancel', which, ['keepRunning']);
       return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, ['held', 'running']);
     }
-    const to = { workflow: this.#definition.name, pipeline: this.#pipeline };
+    const to = { pipeline: this.#pipeline };
     await this.send(which, COMMANDS.cancel, { ...options, to });
     // So a `resume` after this call cannot overtake it.
     await this.#request(which, COMMANDS.cancel, { ...options, unless: to }, { timeoutMs: WORKER_WAIT_MS }).catch(

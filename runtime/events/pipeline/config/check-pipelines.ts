@@ -261,11 +261,11 @@ async function checkHandler(
     });
   }
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
-    const { pipeline, topic, log } = context;
+    const { pipeline, pipelineNames, topic, log } = context;
     if (threads > 0) {
       const warning = heapFlagWarning(memoryMiB);
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
-      const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
+      const place = { pipeline, pipelineNames, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
       const services = { log: namedLog(log, `handler ${name}`), watch: context.watch };
       return poolHost(given, { source, name, options: config.options, ...place }, services);
     }

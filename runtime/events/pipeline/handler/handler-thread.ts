@@ -40,6 +40,7 @@ export interface HandlerOrigin {
   /** Also the limit of the memory outside the heap. */
   readonly memoryMiB: number;
   readonly pipeline: string;
+  readonly pipelineNames?: readonly string[] | undefined;
   readonly topic: string;
   readonly directory: string;
   /** The modules of the hook `callContext`. */
@@ -169,7 +170,7 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
 }
 
 async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {
-  const { source, name, options, pipeline, topic, directory } = origin;
+  const { source, name, options, pipeline, pipelineNames, topic, directory } = origin;
   const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
   await loader.loadSource(name, source);
   loader.hooks.seal();
@@ -183,7 +184,7 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
     port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
   );
   const handler = await new HandlerWatches(relayed, context).load((watch) =>
-    recipe.create(checked, { ...context, watch, cache: threadBudget.cacheAccount() }),
+    recipe.create(checked, { ...context, pipelineNames, watch, cache: threadBudget.cacheAccount() }),
   );
   return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock };
 }

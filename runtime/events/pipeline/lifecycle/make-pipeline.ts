@@ -511,5 +511,6 @@ async function makeRunner(
     return { runner, states: runner.states };
   }
   if (handler === null) throw new Error(`pipeline ${config.name} has neither operators nor a handler`);
-  return { runner: await handler.open(context), states: null };
+  const pipelineNames = [config.name, ...config.formerNames].concat(config.splitFrom ?? []);
+  return { runner: await handler.open({ ...context, pipelineNames }), states: null };
 }

@@ -42,6 +42,29 @@ for (const which of ['key', 'selection'])
     assert.equal([await runsOf(topology, order).result('k'), effects.slice(2)], [1, ['undo mail']]);
   });
 
+for (const pipeline of ['order', 'eu', 'europe'])
+  t(`a stored cancel for ${pipeline} spares the definition's other pipeline`, async () => {
+    const same = { topic: 'orders', handler: order };
+    topology = await testTopology({
+      propagator: 'log',
+      pipelines: [
+        { name: 'order', ...same },
+        { name: 'europe', formerly: 'eu', ...same },
+      ],
+    });
+    // As in a web process that reaches no worker.
+    const away = { publish: topology.publish.bind(topology), request: () => Promise.reject(new Error('away')) };
+    for (const [key, runtime] of Object.entries({ near: topology, away: away as unknown as TestTopology })) {
+      const runs = runsOf(runtime, order, { pipeline });
+      await runs.start(1, { key });
+      await runs.cancel(key);
+      await topology.advance(MINUTE);
+      const statusIn = async (name: string) => (await runsOf(topology, order, { pipeline: name }).get(key))?.status;
+      const other = pipeline === 'order' ? 'europe' : 'order';
+      assert.equal([await statusIn(pipeline), await statusIn(other)], ['cancelled', 'running']);
+    }
+  });
+
 t('a retry spares the other jobs of the topic', async () => {
   const job = (name: string) =>
     defineJob({ name, topic: 'in', retry: { attempts: 1 }, run: () => Promise.reject(effects.push(name)) });
@@ -54,7 +77,7 @@ t('a retry spares the other jobs of the topic', async () => {
   assert.equal(effects.slice(2), ['a']);
 });
 
-t('a cancel reaches a pipeline whose handler knows neither of its new names', async () => {
+t('a cancel reaches a pipeline that is renamed with its workflow', async () => {
   topology = await testTopology({
     propagator: 'log',
     pipelines: [{ name: 'purchase', formerly: 'order', topic: 'orders', handler: order }],
