@@ -50,6 +50,9 @@ import { endUndo, findUndo } from './undo.ts';
 import { copyOf } from './values.ts';
 
 const NOT_AWAITED = 'its run no longer waits for it';
+/** The cached run may be ahead of its commits, or have an outcome that a rebalance has discarded. Only the next turn can tell. */
+const OUT_OF_DATE =
+  'this attempt was skipped, because its run has changed: the step starts again if the run still needs it';
 const WARN_EVERY_MS = 10_000;
 const WARN_KINDS_MAX = 1000;
 /** Tests replay at every turn, which takes time with the square of the steps. */
@@ -155,7 +158,8 @@ export class WorkflowHandler {
       const cached = await this.#cache.forTask(key, state, entries);
       const record = cached.run.stepOf(data);
       const isOver = () => record?.undo === undefined && attempt > (record?.lastAttempt ?? Infinity);
-      if (record === undefined || isOver()) throw skipped(NOT_AWAITED);
+      if (record === undefined) throw skipped(OUT_OF_DATE);
+      if (isOver()) throw skipped(NOT_AWAITED);
       const isJob = record === stepOfJob(cached.run);
       if (isJob) this.#jobs.onBegin(key);
       const step = await cached.alone(() => {

@@ -35,6 +35,7 @@ t('the step runs again when its partition comes back, and the run does not fail'
   await rig.clock.advance(30_000);
   const [run] = await rig.pipelines.keysOf('p').states({ key: 'ada', limit: 1 });
   assert.equal([propertiesOf(run?.state).status, starts], ['done', 2]);
+  assert.match(rig.lines.join('\n'), /the step starts again if the run still needs it/);
 });
 
 t.run();
