@@ -224,7 +224,7 @@ class SharedApp implements AppHost {
         if (this.#shutdown !== null || !this.isRunning) return;
         const shutdown = new Shutdown();
         this.#shutdown = shutdown;
-        log('info', 'SIGTERM: the backlog waits, and calls are served until app.stop()');
+        log('info', 'SIGTERM: calls are served until app.stop()');
         this.#membership?.then((membership) => this.#windDown(membership, shutdown)).catch(() => {}); // the start has failed
       },
       stop: async () => {
