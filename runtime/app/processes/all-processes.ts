@@ -52,6 +52,7 @@ function responsesOf(host: PipelinesHost, sampler: FlowSampler, measureWork: () 
         .slice(0, PARKED_MAX)
         .map((one) => ({ ...one, letter: { ...one.letter, event: null } })),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
+    readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     release: (options: ReleaseOptions) => host.pipelines.release(options),
   };
 }

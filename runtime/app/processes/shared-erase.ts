@@ -1,7 +1,8 @@
 /**
- * An erase in all processes (E360). The process that was called leads it, under a lock, in two calls to each:
+ * An erase in all processes (E360). The process that was called leads it, under a lock, in three calls to each:
  *
  *     forget   closes its gates, and commits the tombstones of its partitions
+ *     sweep    does so again, for events that the others have forwarded to it meanwhile
  *     finish   drops unread events, opens the gates, purges its stores, and names the partitions that it has had all along
  *
  * Nobody finishes before all have forgotten. Otherwise a task in one process could bring a key back in another, and a store would be
@@ -47,7 +48,7 @@ interface Round extends Request {
   readonly isLeader: boolean;
 }
 
-/** Null: the process is stopping. */
+/** Null: the process is stopping, or has not finished yet. */
 type Part = { readonly result: EraseResult; readonly shares: readonly PartitionShare[] } | null;
 
 interface EraseParts {
@@ -58,7 +59,8 @@ interface EraseParts {
 export class SharedErase {
   readonly responses = {
     forget: (round: Round, signal: AbortSignal) => this.#forget(round, signal),
-    finish: async ({ id }: Pick<Round, 'id'>): Promise<Part> => (await this.#unfinished.get(id)?.()) ?? null,
+    sweep: (round: Pick<Round, 'id'>) => this.#resume(round),
+    finish: (round: Pick<Round, 'id'>) => this.#resume(round),
   };
   readonly #host: PipelinesHost;
   readonly #parts: EraseParts;
@@ -127,13 +129,13 @@ export class SharedErase {
       const timer = setTimeout(() => end(unfinished('the ensemble does not respond')), ROUND_MS_MAX);
       try {
         const asked = await calls.list(signal);
-        const first = await Promise.all(
+        let replies = await Promise.all(
           asked.map((one) => call(one, 'forget', { ...request, isLeader: calls.isOwn(one) })),
         );
-        if (signal.aborted) throw unfinished(problemsIn(first));
-        const replies = await Promise.all(
-          first.map((one) => (one.type === 'value' ? call(one.process, 'finish', {}) : one)),
-        );
+        for (const next of ['sweep', 'finish'] as const) {
+          if (signal.aborted) break;
+          replies = await Promise.all(replies.map((one) => (one.type === 'value' ? call(one.process, next, {}) : one)));
+        }
         if (signal.aborted) throw unfinished(problemsIn(replies));
         const now = await calls.list(signal);
         return { replies, newcomers: now.filter((one) => !asked.some(({ publicKey }) => publicKey === one.publicKey)) };
@@ -144,10 +146,15 @@ export class SharedErase {
     });
   }
 
-  /** Resolves halfway through this process's erase, which then waits for `finish`. */
+  /** Lets this process's erase continue until it waits for the others again, or ends. */
+  async #resume({ id }: Pick<Round, 'id'>): Promise<Part> {
+    return (await this.#unfinished.get(id)?.()) ?? null;
+  }
+
+  /** Resolves halfway through this process's erase, which then waits for `sweep`. */
   async #forget({ id, keys, options, isLeader }: Round, signal: AbortSignal): Promise<null> {
     const { pipelines } = this.#host;
-    const [forgotten, finishing] = [new AbortController(), new AbortController()];
+    let [forgotten, resuming] = [new AbortController(), new AbortController()];
     let shares: readonly PartitionShare[] = [];
     // During a deploy, the processes may have different pipelines.
     const known = {
@@ -156,7 +163,7 @@ export class SharedErase {
     };
     const untilAllForgot = (): Promise<void> => {
       forgotten.abort();
-      return raceAbort(untilAborted(finishing.signal), signal);
+      return raceAbort(untilAborted(resuming.signal), signal);
     };
     const part = pipelines
       .eraseAs({ isLeader, signal, untilAllForgot, onCovered: (covered) => (shares = covered) }, keys, known)
@@ -165,8 +172,9 @@ export class SharedErase {
         (error: unknown) => (this.#host.isStopping && !isLeader ? null : Promise.reject(error)),
       );
     this.#unfinished.set(id, () => {
-      finishing.abort();
-      return part;
+      resuming.abort();
+      [forgotten, resuming] = [new AbortController(), new AbortController()];
+      return Promise.race([untilAborted(forgotten.signal).then(() => null), part]);
     });
     void untilAborted(signal).then(() => this.#unfinished.delete(id));
     await Promise.race([untilAborted(forgotten.signal), part]);

@@ -134,7 +134,9 @@ export const EVENT_REQUESTS = {
   ),
   'events.grow': answered('change', { topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
     const { pipelines, places } = host;
-    if (pipelines.externalTopic(topic) !== undefined) return await pipelines.growExternalTopic(topic, partitions);
+    const others = async (pipeline: string) => (await host.allProcesses?.gather('readOffsets', pipeline)) ?? [];
+    if (pipelines.externalTopic(topic) !== undefined)
+      return await pipelines.growExternalTopic(topic, partitions, others);
     const move = (await places.read()).get(topic);
     if (move !== undefined && isLogClosed(move))
       throw new RangeError(`topic ${topic} has moved to ${move.address}: grow it once a pipeline runs with it there`);

@@ -44,6 +44,7 @@ import type { Pipeline } from './lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './lifecycle/running-pipelines.ts';
 import { windDown } from './lifecycle/wind-down.ts';
 import type { EraseRole } from './maintenance/erase.ts';
+import type { Readers } from './maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './maintenance/maintenance.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
@@ -367,8 +368,9 @@ export class Pipelines {
   }
 
   /** @internal Adds partitions to a topic at an external broker. */
-  async growExternalTopic(topic: string, partitions: number): Promise<void> {
-    await (await import('./maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions);
+  async growExternalTopic(topic: string, partitions: number, others?: Readers): Promise<void> {
+    const all: Readers = async (name) => [await this.keys.readOffsets(name), ...((await others?.(name)) ?? [])];
+    await (await import('./maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions, all);
   }
 
   /** Returns null if the topic has no configured schema. @internal */

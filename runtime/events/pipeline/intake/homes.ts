@@ -25,6 +25,7 @@ import {
 } from '../../../../core/events/state/record-format.ts';
 import { movesHome } from '../../../../core/events/state/stray-records.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import { retry } from '../../../kit/retry.ts';
 import { type Assigned, type Forward, HomeWriter, type HomeWriterOptions, withRecords } from './home-writer.ts';
 
 const LOOK_MS = 200;
@@ -189,7 +190,7 @@ export class Homes {
     });
   }
 
-  /** Takes what `unreadIn` or `straysIn` has just returned. If a partition stops meanwhile, its events are delivered again. Never rejects. */
+  /** Takes what `unreadIn` has just returned, or `mayForward` has allowed. If a partition stops meanwhile, its events are delivered again. Never rejects. */
   async forward(deliveries: readonly Delivery[]): Promise<void> {
     const { seams, onStray } = this.#options;
     const emptying = this.#emptying;
@@ -210,9 +211,7 @@ export class Homes {
       };
     });
     if (emptying !== null) for (const { text } of events) emptying.roomBytes -= text.length;
-    else if (await this.#mayForward(events).catch(() => false))
-      for (const one of events) onStray(one.settles, one.home);
-    else return;
+    else for (const one of events) onStray(one.settles, one.home);
     await this.#writer.forward(events);
   }
 
@@ -233,10 +232,27 @@ export class Homes {
     return true;
   }
 
-  /** Waits for room. @returns false if the producer was right, because the topic has grown. @throws once it is closed */
-  async #mayForward(events: readonly Forward[]): Promise<boolean> {
+  /** Resolves once the events that are on their way are home. */
+  async forwarded(): Promise<void> {
+    await this.#writer.forward(this.#diverted.splice(0));
+  }
+
+  /** Waits for the broker, and for room. @returns false if the producer was right, because the topic has grown, and once it is closed */
+  async mayForward(strays: readonly Delivery[]): Promise<boolean> {
+    const { seams, signal } = this.#options;
+    const homes = [...new Set(strays.map((delivery) => this.#homeOf(delivery)))];
+    const onFailure = (error: unknown): void => {
+      const problem = `it cannot forward events yet: ${String(error)}`;
+      if (problem !== this.#doing) seams.log.warn(problem);
+      this.#doing = problem;
+    };
+    const options = { time: seams, signal, passes: () => true, onFailure };
+    return await retry(() => this.#untilRoom(homes), options).catch(() => false); // closed
+  }
+
+  /** @returns false if the topic has grown */
+  async #untilRoom(homes: readonly number[]): Promise<boolean> {
     const { store, seams, signal, shape } = this.#options;
-    const homes = [...new Set(events.map(({ home }) => home))];
     const isFull = (home: number): boolean =>
       (store.mirror.counts.partitions[home]?.delayed ?? 0) >= FORWARDED_MAX &&
       store.mirror

@@ -204,6 +204,11 @@ export class Intake {
     return this.#homes !== null;
   }
 
+  /** See `Homes.forwarded`. */
+  async forwarded(): Promise<void> {
+    await this.#homes?.forwarded();
+  }
+
   get homesHoldUp(): string | null {
     return this.#homes?.holdUp ?? null;
   }
@@ -616,11 +621,22 @@ export class Intake {
     // An erase waits for the load, so it cannot hold that up. It finds the events in the index.
     const erasing = loading === null ? this.gate.waitFor(this.#arriving) : null;
     if (erasing !== null) return erasing;
-    if (away.size > 0)
-      return homes.forward(this.#admit([...away])).then(() => {
-        this.#arriving = this.#arriving.filter((delivery) => !away.has(delivery));
-      });
+    if (away.size > 0) return loading === null ? this.#forwardStrays(homes, away) : this.#forward(homes, away);
     return this.#isOverdue ? new Promise((resolve) => (this.#onRoom = resolve)) : null;
+  }
+
+  async #forwardStrays(homes: Homes, strays: ReadonlySet<Delivery>): Promise<void> {
+    if (!(await homes.mayForward([...strays]))) this.#arriving = this.#arriving.filter((one) => !strays.has(one));
+    // An erase may have begun meanwhile.
+    else if (this.gate.waitFor(this.#arriving) === null) await this.#forward(homes, strays);
+  }
+
+  async #forward(homes: Homes, away: ReadonlySet<Delivery>): Promise<void> {
+    // The gate must see them all in order, because it forgets an erase at the last offset that this covers.
+    const { kept, erased } = this.gate.split(this.#stillAssigned(this.#arriving));
+    if (erased.length > 0) this.#dropErased(this.#forThisPipeline(erased));
+    await homes.forward(this.#forThisPipeline(kept.filter((one) => away.has(one))));
+    this.#arriving = kept.filter((one) => !away.has(one));
   }
 
   /** Settles the deliveries that are not to be handled, and returns the rest. */

@@ -43,7 +43,7 @@ export async function catchUp(
 export async function ownOffsets(
   running: RunningPipelines,
   pipeline: string,
-  which: 'end' | 'unsettled',
+  which: 'end' | 'next' | 'unsettled',
 ): Promise<Offsets> {
   const { subscription, topic } = intakeOf(running, pipeline);
   if (!subscription.hasOffsets) throw new RangeError(`the propagator of topic ${topic.name} has no offsetsOf`);

@@ -83,6 +83,12 @@ export class KeyOperations {
     return await ownOffsets(this.#running, pipeline, 'unsettled');
   }
 
+  /** How far this process has read its partitions. */
+  async readOffsets(pipeline: string): Promise<Record<'end' | 'next', Offsets>> {
+    const end = await ownOffsets(this.#running, pipeline, 'end');
+    return { end, next: await ownOffsets(this.#running, pipeline, 'next') };
+  }
+
   /** See `Runtime.timeline`. */
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
     if (options.pipeline !== undefined) this.#running.named(options.pipeline);

@@ -72,7 +72,7 @@ export interface EraseRole {
   readonly isLeader: boolean;
   /** Aborted if the leader gives up. */
   readonly signal?: AbortSignal;
-  /** Called with the gates closed, once the tombstones are committed. */
+  /** Called twice with the gates closed, each time once the tombstones are committed. */
   readonly untilAllForgot?: () => Promise<void>;
   readonly onCovered?: (shares: readonly PartitionShare[]) => void;
 }
@@ -186,6 +186,7 @@ export class Erasure {
         await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.gate.passed())));
         await this.#wait(this.#findInStores());
         await this.#wait(Promise.all(this.#sinks.map((sink) => sink.erase(this.#keys))));
+        if (role !== undefined) await this.#forgetForwarded(role);
         for (const { letters } of this.#pipelines) letters.erase(this.#keys);
         await this.#wait(Promise.resolve(role?.untilAllForgot?.()));
         if (this.#isLeader) await this.#writeTombstones();
@@ -205,6 +206,15 @@ export class Erasure {
     } finally {
       for (const { intake } of this.#sinks) intake.gate.open();
     }
+  }
+
+  /** Forwarded events pass no gate at their home. They can arrive until every process has closed its gates and finished its writes. */
+  async #forgetForwarded({ untilAllForgot }: EraseRole): Promise<void> {
+    const sinks = this.#sinks.filter(({ intake }) => intake.movesKeys);
+    await this.#wait(Promise.all(sinks.map(({ intake }) => intake.forwarded())));
+    await this.#wait(Promise.resolve(untilAllForgot?.()));
+    await this.#wait(Promise.all(sinks.map(({ intake }) => intake.store.mirror.catchUp())));
+    await this.#wait(Promise.all(sinks.map((sink) => sink.erase(this.#keys))));
   }
 
   /** The events of these requests are gone, or the addresses for their replies. So only their callers can still find them. */

@@ -9,8 +9,18 @@ import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
 const CATCH_UP_MS = 5000;
 const LOOK_MS = 50;
 
+/** By partition. */
+type ReadOffsets = Record<'end' | 'next', Readonly<Record<string, number>>>;
+/** How far processes have read their partitions. */
+export type Readers = (pipeline: string) => Promise<readonly ReadOffsets[]>;
+
 /** @throws RangeError with the reason for a refusal */
-export async function growExternalTopic(running: RunningPipelines, topic: string, partitions: number): Promise<void> {
+export async function growExternalTopic(
+  running: RunningPipelines,
+  topic: string,
+  partitions: number,
+  readers: Readers,
+): Promise<void> {
   const { services } = running;
   const { external } = services.topics.named(topic).propagator;
   const refusal = (why: string) => new RangeError(`topic ${topic} cannot grow: ${why}`);
@@ -35,8 +45,9 @@ export async function growExternalTopic(running: RunningPipelines, topic: string
       throw refusal(
         `the operators of pipeline ${name} keep state by partition; wait until they have none, or use a new pipeline on a new topic`,
       );
-    if (!(await catchesUp(intake, services)))
-      throw refusal(`pipeline ${name} has unread events, whose keys would move: let it read them first`);
+    await intake.subscription.joined();
+    const problem = await backlogProblem(() => readers(name), before, services);
+    if (problem !== null) throw refusal(`pipeline ${name} ${problem}`);
   }
   await external.grow(partitions);
   services.seams.log.info(`topic ${topic} has grown from ${before} to ${partitions} partitions`);
@@ -51,15 +62,23 @@ async function hasOperatorState({ store }: Intake, { topics, closing }: Pipeline
   return live.size > 0;
 }
 
-async function catchesUp({ subscription }: Intake, { seams: { clock }, closing }: PipelineServices): Promise<boolean> {
+/** @returns null once each partition is read up to where it ended at first */
+async function backlogProblem(
+  read: () => Promise<readonly ReadOffsets[]>,
+  partitions: number,
+  { seams: { clock }, closing }: PipelineServices,
+): Promise<string | null> {
   const lateMs = clock.elapsedMs() + CATCH_UP_MS;
-  await subscription.joined();
-  for (const partition of [...subscription.assignments().keys()]) {
-    const { end } = await subscription.offsetsOf(partition);
-    while ((await subscription.offsetsOf(partition)).next < end) {
-      if (clock.elapsedMs() > lateMs) return false;
-      await clock.wait(LOOK_MS, closing);
-    }
-  }
-  return true;
+  let ends: ReadOffsets['end'] = {};
+  let behind = [...Array(partitions).keys()];
+  do {
+    const readers = await read();
+    ends = Object.assign({}, ...readers.map(({ end }) => end), ends);
+    behind = behind.filter((one) => !readers.some(({ next }) => (next[one] ?? -1) >= (ends[one] ?? Infinity)));
+    if (behind.length === 0) return null;
+    await clock.wait(LOOK_MS, closing);
+  } while (clock.elapsedMs() <= lateMs);
+  return behind.some((one) => one in ends)
+    ? 'has unread events, whose keys would move: let it read them first'
+    : `may have unread events, because no process responds for partitions ${behind.join(', ')}: try again`;
 }
