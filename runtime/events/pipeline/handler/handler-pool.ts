@@ -107,7 +107,8 @@ function startPool({ threads, memoryMiB }: Omit<PoolSettings, 'idleMs'>): Thread
     maxThreads: threads,
     atomics: 'disabled',
     maxQueue: threads,
-    resourceLimits: { maxOldGenerationSizeMb: memoryMiB },
+    // The default before Node.js 24, where a busy thread would grow to 192 MiB.
+    resourceLimits: { maxOldGenerationSizeMb: memoryMiB, maxYoungGenerationSizeMb: 48 },
     recordTiming: false,
   });
   // If a thread ends before its task, the task starts another, and reports its failure.
