@@ -28,7 +28,7 @@ export interface Framework {
   };
 }
 
-const REQUEST = "app.request('orders', { type: 'placed', partitionkey: id, data: { item } })";
+const REQUEST = "app.request('order', { type: 'start', partitionkey: id, data: { item } })";
 const STREAM = "app.streamResponse('order', 'slow', request)";
 
 /** What the route `/late` does: it records that the server has accepted the request, waits, and then calls the app. */
