@@ -4,8 +4,7 @@ import { isRecord } from '../envelope/envelope.ts';
 import type { SelectedKeys } from '../envelope/key-selection.ts';
 import { stateTopicOf } from '../operators/state-log.ts';
 import { handlerPipelineOf, isReader } from '../plan/config-shape.ts';
-import { deadLetterTopicOf } from '../results/dead-letter.ts';
-import { replyTopicOf } from '../topics/names.ts';
+import { deadLetterTopicOf, replyTopicOf } from '../topics/names.ts';
 import { ERASE_KEYS_MAX, type TopicContent } from './erased-records.ts';
 
 /** What `erase` removes: a key, a list of keys, or all keys that begin with a prefix. */

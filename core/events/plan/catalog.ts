@@ -5,7 +5,7 @@
  * to one entry. So nothing is copied, and a crash cannot leave half of it. No two entries share a name.
  */
 
-import { deadLetterTopicOf } from '../results/dead-letter.ts';
+import { deadLetterTopicOf } from '../topics/names.ts';
 import { handlerPipelineOf } from './config-shape.ts';
 
 export interface TopicPlace {

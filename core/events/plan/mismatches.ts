@@ -7,11 +7,11 @@
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { readStateEvent, stateTopicOf } from '../operators/state-log.ts';
-import { deadLetterTopicOf } from '../results/dead-letter.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { eventTextsIn } from '../state/packs.ts';
 import { readStoreEvent } from '../state/record-format.ts';
 import { isTaskNote } from '../tasks/task-record.ts';
+import { deadLetterTopicOf } from '../topics/names.ts';
 import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem } from './catalog.ts';
 
 /** Events and dead letters are counted up to this number. */

@@ -12,11 +12,6 @@ import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 
 const DEAD_LETTER_TYPE = 'threadkeeper.deadletter';
 
-/** Where a pipeline on a durable topic keeps its dead letters, unless the configuration names a topic. */
-export function deadLetterTopicOf(pipeline: string): string {
-  return `${pipeline}.dead-letters`;
-}
-
 /** Attributes copied from the event. */
 const CARRIED = ['partitionkey', 'traceparent', 'tracestate', 'subject'] as const;
 

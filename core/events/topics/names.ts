@@ -88,6 +88,11 @@ export function transactionPath(producerId: number): string {
   return `${TRANSACTIONS_PATH}/${producerId}`;
 }
 
+/** Where a pipeline on a durable topic keeps its dead letters, unless the configuration names a topic. */
+export function deadLetterTopicOf(pipeline: string): string {
+  return `${pipeline}.dead-letters`;
+}
+
 /** The topic of a pipeline's replies, which is also the name by which requests address it. */
 export function replyTopicOf(pipeline: string): string {
   return `${pipeline}.replies`;

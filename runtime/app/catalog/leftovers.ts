@@ -13,8 +13,8 @@ import {
   type TopicPlace,
 } from '../../../core/events/plan/catalog.ts';
 import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../core/events/plan/mismatches.ts';
-import { deadLetterIn, deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
-import { OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
+import { deadLetterIn } from '../../../core/events/results/dead-letter.ts';
+import { deadLetterTopicOf, OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import type { StoredTopic, StoredTopics } from './stored-topics.ts';
 

@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { fieldOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
-import { deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
+import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { stepOf } from '../../events/pipeline/config/inline-plugin.ts';
 import type { StepConfig, TopicConfig } from '../../events/pipeline/config/pipeline-config.ts';

@@ -16,8 +16,7 @@ import {
 } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { type StepShape, topicsOf } from '../../../core/events/plan/config-shape.ts';
-import { deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
-import { TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { changeMoves, readMoves } from '../../events/move/stored-moves.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';

@@ -7,7 +7,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
-import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
+import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';

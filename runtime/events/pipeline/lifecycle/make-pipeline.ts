@@ -8,9 +8,9 @@
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
-import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { CREDITS_PER_SLOT } from '../../../../core/events/scheduling/index-plan.ts';
+import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';

@@ -12,8 +12,7 @@
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
-import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
-import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import { appliedConfig, type CheckedConfig, type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';

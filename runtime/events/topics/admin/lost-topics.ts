@@ -4,8 +4,7 @@
  */
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
-import { OWN_TOPICS_PATH, topicPath } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, OWN_TOPICS_PATH, topicPath } from '../../../../core/events/topics/names.ts';
 import { isBeingDeleted, parseTopic } from '../../../../core/events/topics/topic-settings.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { nodeFileSystem as files } from '../../../ensemble/storage/file-system.ts';
