@@ -2,6 +2,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, readdirSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -34,15 +35,31 @@ async function savedRound(directory: string): Promise<number> {
   }
 }
 
+/** What a crash between a save and its checkpoint leaves: the older store in the file, and the newer one in the write-ahead log. */
+function copyBeforeCheckpoint({ older, newer, to }: Record<'older' | 'newer' | 'to', string>): void {
+  const [name = ''] = readdirSync(newer).sort();
+  cpSync(newer, `${to}-source`, { recursive: true });
+  const database = new (createRequire(import.meta.url)('libsql'))(join(older, name));
+  database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0');
+  database.exec(`ATTACH '${join(`${to}-source`, name)}' AS newer; BEGIN`);
+  for (const { name: table } of database.prepare("SELECT name FROM sqlite_master WHERE type = 'table'").all())
+    database.exec(`DELETE FROM main.${table}; INSERT INTO main.${table} SELECT * FROM newer.${table}`);
+  database.exec('COMMIT');
+  cpSync(older, to, { recursive: true });
+  database.close();
+}
+
 t('after any damage to any file, the store is an earlier save or reports damage, and verify agrees', async () => {
   const [sound, directory] = [join(root.path, 'sound'), join(root.path, 'damaged')];
-  // The copy is taken while the store is open, with its write-ahead log, which each save empties.
+  const older = join(root.path, 'older');
   for (const round of [1, 3]) {
     const store = await openStore({ directory, cacheBytes: 0 });
     await Promise.all([saveRound(store, round), saveRound(store, round + 1)]);
-    cpSync(directory, sound, { recursive: true });
     await store.close();
+    if (round === 1) cpSync(directory, older, { recursive: true });
   }
+  copyBeforeCheckpoint({ older, newer: directory, to: sound });
+  // The log hides most pages of the file, so a closed store is damaged too.
   const closed = join(root.path, 'closed');
   cpSync(directory, closed, { recursive: true });
   const files = [sound, closed].flatMap((source) => readdirSync(source).map((name) => ({ source, name })));
@@ -63,7 +80,7 @@ t('after any damage to any file, the store is an earlier save or reports damage,
       outcomes.add(round);
     }
   }
-  assert.ok(outcomes.has(null) && outcomes.has(4), [...outcomes].join());
+  assert.ok(outcomes.has(null) && outcomes.has(2) && outcomes.has(4), [...outcomes].join());
 });
 
 t('a store that is damaged while it is open works again after clear', async () => {

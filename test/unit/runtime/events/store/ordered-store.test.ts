@@ -183,7 +183,7 @@ stores('after a purge, no file has a deleted key or value, or an overwritten val
   for (const [key, value] of model) store.set(key, value);
   for (const key of secrets) store.set(key, null);
   await store.save('2');
-  assert.ok(found() > 0);
+  assert.ok(found() > 1400);
   await store.purge();
   assert.is(found(), 0);
   assertHolds(store, model);
