@@ -2,7 +2,7 @@
  * The memory that one thread spends on caches and on work in flight, for all its pipelines together (E370).
  *
  * Work goes first, and caches get what it leaves. Sizes are estimates, and the host uses the same heap. So the budget also gets the
- * measured use, and caches give way once that is high, whoever has caused it.
+ * measured use, and caches shrink when that is high, even if the host is the cause.
  */
 
 /** Of the thread's limit. */

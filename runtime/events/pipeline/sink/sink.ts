@@ -136,14 +136,10 @@ export class Sink implements IntakeReader {
   #waiting: (() => void)[] = [];
 
   constructor(options: SinkOptions) {
-    const { pipeline, step, intake, handler, hasState, runner, hooks, seams } = options;
-    const { scheduler, store, guard } = intake;
+    const { pipeline, intake, handler, hasState, runner, seams } = options;
+    const { scheduler, store } = intake;
     const { signal } = this.#closing;
     const onChange = (): void => this.onChange();
-    const observer = (hook: HookTable['handling' | 'handled']) => {
-      const call = (events: readonly CloudEvent[]): void => hook.call(events, { pipeline, topic: intake.topic.name });
-      return () => (hook.isUsed() ? call : null);
-    };
     this.intake = intake;
     this.#options = options;
     this.#scheduler = scheduler;
@@ -181,27 +177,7 @@ export class Sink implements IntakeReader {
     this.#committer = new Committer({ ...common, parts, address, listener: () => this.#executor });
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
-    this.#executor = new Executor({
-      pipeline,
-      step,
-      policy: handler,
-      partitions: () => intake.topic.propagator.partitionCount() ?? undefined,
-      scheduler,
-      runner,
-      commits: this.#committer,
-      keys: hasState ? store.keys : null,
-      store: store.mirror,
-      gate,
-      guard,
-      duplicates,
-      timeline: options.timeline,
-      tasks: this.tasks ?? undefined,
-      // A handler with tasks hears the cancel in time, and needs the request to make sense of it.
-      isWithdrawn: this.tasks === null ? withdrawalCheck(options.peers, onChange) : undefined,
-      observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
-      seams,
-      onChange,
-    });
+    this.#executor = this.#newExecutor(onChange);
     this.#monitor = new FlowMonitor({
       flow: this,
       runner,
@@ -218,6 +194,36 @@ export class Sink implements IntakeReader {
       this.#executor.onOutcomes(outcomes);
       if (outage === null && this.#executor.outage !== null) this.#monitor.look();
       this.onChange();
+    });
+  }
+
+  #newExecutor(onChange: () => void): Executor {
+    const { pipeline, step, intake, handler, hasState, runner, hooks, timeline, peers, seams } = this.#options;
+    const { scheduler, store, guard } = intake;
+    const observer = (hook: HookTable['handling' | 'handled']) => {
+      const call = (events: readonly CloudEvent[]): void => hook.call(events, { pipeline, topic: intake.topic.name });
+      return () => (hook.isUsed() ? call : null);
+    };
+    return new Executor({
+      pipeline,
+      step,
+      policy: handler,
+      partitions: () => intake.topic.propagator.partitionCount() ?? undefined,
+      scheduler,
+      runner,
+      commits: this.#committer,
+      keys: hasState ? store.keys : null,
+      store: store.mirror,
+      gate: this.#gate,
+      guard,
+      duplicates: this.#duplicates,
+      timeline,
+      tasks: this.tasks ?? undefined,
+      // A handler with tasks hears the cancel in time, and needs the request to make sense of it.
+      isWithdrawn: this.tasks === null ? withdrawalCheck(peers, onChange) : undefined,
+      observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
+      seams,
+      onChange,
     });
   }
 
