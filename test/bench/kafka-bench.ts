@@ -23,8 +23,6 @@ const ROWS: readonly Row[] = [100, 1024].flatMap((bytes) =>
     isSynced,
   })),
 );
-/** What a second of the measurement sends: about what Apache Kafka takes. */
-const RECORDS_PER_SECOND: Readonly<Record<number, number>> = { 100: 60_000, 1024: 25_000 };
 /** The load that both sides carry with ease, for latency. */
 const EQUAL_RATE = 10_000;
 
@@ -46,7 +44,7 @@ export async function kafkaBench(options: BenchOptions): Promise<void> {
       execFileSync('sync');
       const brokers = await begin(options.directory, rows);
       try {
-        into.push(await measure(brokers, rows, options.seconds));
+        into.push(await measure(brokers, rows, options));
       } finally {
         await brokers.close();
       }
@@ -55,7 +53,7 @@ export async function kafkaBench(options: BenchOptions): Promise<void> {
   const text = [
     "## Kafka's performance tools: three replicas of ours against Apache Kafka",
     showConditions(taken),
-    `- ${options.repeats} starts of each side, one partition, acks=all; latency at ${EQUAL_RATE} records per second`,
+    `- ${options.repeats} starts of each side, after ${options.warmup} s of warm-up; one partition, acks=all; latency at ${EQUAL_RATE} records per second`,
     tableOf(samples),
   ].join('\n\n');
   process.stdout.write(`${text}\n`);
@@ -63,14 +61,20 @@ export async function kafkaBench(options: BenchOptions): Promise<void> {
   if (options.record) recordSection('kafka', text);
 }
 
-async function measure({ addresses, pid }: Brokers, rows: readonly Row[], seconds: number): Promise<Sample> {
+async function measure(
+  { addresses, pid }: Brokers,
+  rows: readonly Row[],
+  { seconds, warmup }: BenchOptions,
+): Promise<Sample> {
   const sample: Record<string, number> = {};
   const note = (name: string, value: number): void => {
     sample[name] = value;
     process.stderr.write(`${name}: ${showNumber(value)}\n`);
   };
-  for (const { name: topic, bytes } of rows) {
-    const records = 2 * Math.round((seconds * (RECORDS_PER_SECOND[bytes] ?? EQUAL_RATE)) / 2);
+  const rates = new Map<Row, number>();
+  for (const row of rows) rates.set(row, await warmUp(addresses, row, warmup / rows.length));
+  for (const [{ name: topic, bytes }, rate] of rates) {
+    const records = 2 * Math.round(seconds * rate);
     const full = await runProducer(addresses, { topic, records, bytes, rate: null });
     note(`${topic}: produced per second`, full.perSecond);
     note(`${topic}: consumed per second`, await runConsumer(addresses, topic, records));
@@ -79,6 +83,16 @@ async function measure({ addresses, pid }: Brokers, rows: readonly Row[], second
   }
   note('memory after load, MiB', memoryMib([pid]));
   return sample;
+}
+
+/** Produces at full speed for at least `seconds`. @returns the last rate, because the tools take a count and no duration */
+async function warmUp(addresses: string, { name: topic, bytes }: Row, seconds: number): Promise<number> {
+  let perSecond = EQUAL_RATE;
+  for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; ) {
+    const records = 2 * Math.ceil((perSecond * seconds) / 2);
+    ({ perSecond } = await runProducer(addresses, { topic, records, bytes, rate: null }));
+  }
+  return perSecond;
 }
 
 function tableOf({ ours, theirs }: { readonly ours: readonly Sample[]; readonly theirs: readonly Sample[] }): string {

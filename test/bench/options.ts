@@ -31,6 +31,8 @@ export class UsageError extends Error {}
 
 const REPEATS: Readonly<Record<string, number>> = { start: 15, testing: 100, kafka: 2, keys: 2, 'long-requests': 9 };
 const REPEATS_OF_OTHERS = 3;
+/** A JVM compiles for about 20 seconds, and reaches half of its speed until then. */
+const WARMUP_SECONDS: Readonly<Record<string, number>> = { zookeeper: 20, kafka: 20 };
 const TMPFS_MAGIC = 0x01021994;
 
 export const HELP = `npm run bench -- <name> [options]
@@ -69,7 +71,7 @@ export const HELP = `npm run bench -- <name> [options]
   --quick              one start, one second for each row; for a first look, never for a claim
   --repeats N          starts of each side (3; start: 15; testing: 100; kafka, keys: 2; long-requests: 9 rounds)
   --seconds S          measured seconds of a row (5)
-  --warmup S           seconds before them (2)
+  --warmup S           seconds before them (2; zookeeper, kafka: 20)
   --only TEXT          only rows whose name contains TEXT (handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
   --baseline DIR       start, keys, commits: another built checkout, as one more side. handlers: instead of BullMQ, at full load
@@ -97,7 +99,7 @@ export function parseOptions(args: readonly string[]): BenchOptions {
     isQuick,
     repeats: positive('repeats', values.repeats, isQuick ? 1 : (REPEATS[name] ?? REPEATS_OF_OTHERS)),
     seconds: positive('seconds', values.seconds, isQuick ? 1 : 5),
-    warmup: positive('warmup', values.warmup, isQuick ? 0.5 : 2),
+    warmup: positive('warmup', values.warmup, isQuick ? 0.5 : (WARMUP_SECONDS[name] ?? 2)),
     only: values.only ?? '',
     sides: oneOf('sides', values.sides ?? 'both', ['both', 'ours', 'theirs'] as const),
     withLife: values['no-life'] !== true,
