@@ -86,11 +86,12 @@ const MEASURED_BY_WALL_TIME =
   /(?<!performance\.)\b(?:now|wallMs)\(\) *[-+<>]|(?:[-+<]|(?<!=)>) *(?!performance)(?:[\w#]+\.)*(?:now|wallMs)\(\)/;
 /** Who reckons with wall time all the same, each with its reason. */
 const CALENDARS: Readonly<Record<string, string>> = {
-  'runtime/events/pipeline/task-requests/old-requests.ts': 'the time at which a request was sent is stored',
+  'runtime/events/pipeline/key-features/task-requests/old-requests.ts':
+    'the time at which a request was sent is stored',
   'runtime/ensemble/replica/replica-time.ts': 'the time of test ensembles, which is made of that of the machine',
   'runtime/app/backup/continuous/claim.ts': 'times that an earlier process has stored',
   'runtime/app/backup/continuous/credentials.ts': 'the expiry of a token that another machine has issued',
-  'runtime/events/pipeline/state/pipeline-store.ts': 'the expiry of notes that an earlier process has stored',
+  'runtime/events/pipeline/base/state/pipeline-store.ts': 'the expiry of notes that an earlier process has stored',
   'plugins/generators/cron.ts': 'waits for times of the calendar, and knows when the clock is set',
   'plugins/generators/interval.ts': 'the timestamp of a tick that is a little late',
   'plugins/handlers/file.ts': 'the age of a file that an earlier process has made',

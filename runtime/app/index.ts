@@ -43,10 +43,6 @@ export { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.t
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 export { DirectoryInUseError } from '../ensemble/storage/errors.ts';
-export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-letters/redrive.ts';
-export type { TimelineOptions } from '../events/pipeline/keys/timelines.ts';
-export type { PauseOptions } from '../events/pipeline/lifecycle/pauses.ts';
-export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
 export type {
   LimiterStatus,
   MemoryStatus,
@@ -54,7 +50,11 @@ export type {
   PipelineStatus,
   PipelinesStatus,
   TasksStatus,
-} from '../events/pipeline/status/pipeline-status.ts';
+} from '../events/pipeline/base/pipeline-status.ts';
+export type { RedriveOptions, RedriveReport } from '../events/pipeline/event-path/dead-letters/redrive.ts';
+export type { TimelineOptions } from '../events/pipeline/operations/keys/timelines.ts';
+export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
+export type { PauseOptions } from '../events/pipeline/running/lifecycle/pauses.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export {

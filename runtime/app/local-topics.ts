@@ -12,7 +12,7 @@ import { JOURNAL_EXTENSION, JOURNAL_FOLDER } from '../../core/events/log/journal
 import { TOPICS_PATH } from '../../core/events/topics/names.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { nodeFileSystem as files, readSmallFile, replaceFile } from '../ensemble/storage/file-system.ts';
-import type { EraseIntent, LocalTopics } from '../events/pipeline/maintenance/erase.ts';
+import type { EraseIntent, LocalTopics } from '../events/pipeline/operations/maintenance/erase.ts';
 import type { EventLog } from '../events/topics/event-log.ts';
 import type { Partition } from '../events/topics/partition.ts';
 import { LINKS_PREFIX } from './backup/folder.ts';
@@ -76,7 +76,7 @@ export class EventLogTopics implements LocalTopics {
   }
 
   async clearUnusedStores(storedName: string): Promise<void> {
-    const { clearUnusedStores } = await import('../events/pipeline/state/store-folders.ts');
+    const { clearUnusedStores } = await import('../events/pipeline/base/state/store-folders.ts');
     for (const directory of this.#storeDirs) await clearUnusedStores(directory, storedName);
   }
 

@@ -5,7 +5,7 @@ import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { BackupStatus, DamagedPartition, DiskStatus } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
-import type { PipelinesStatus } from '../events/pipeline/status/pipeline-status.ts';
+import type { PipelinesStatus } from '../events/pipeline/base/pipeline-status.ts';
 import type { Connection } from './connection.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 

@@ -29,7 +29,7 @@ import type { ClientOptions, ObservableClient, ZnodeState } from '../client/inde
 import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
 import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
-import type { Config, RunningConfig } from '../events/pipeline/config/pipeline-config.ts';
+import type { Config, RunningConfig } from '../events/pipeline/base/config/pipeline-config.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';

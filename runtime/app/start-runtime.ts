@@ -8,7 +8,7 @@ import { ConfigError } from '../../core/kit/errors.ts';
 import type { ProcessAddress } from '../ensemble/admin/admin-sockets.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
-import type { RunningConfig } from '../events/pipeline/config/pipeline-config.ts';
+import type { RunningConfig } from '../events/pipeline/base/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { inEmptyContext } from '../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';

@@ -16,7 +16,7 @@ import type { BackupReport } from '../../runtime/app/cli/backup.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
-import { checkpointPath } from '../../runtime/events/pipeline/source/checkpoint.ts';
+import { checkpointPath } from '../../runtime/events/pipeline/event-path/source/checkpoint.ts';
 import { Prng } from '../simulation/prng.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';

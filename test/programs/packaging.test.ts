@@ -106,7 +106,7 @@ t('the entry points and the pipelines are in the pack', () => {
     'app/index',
     'app/runtime',
     'events/pipeline/pipelines',
-    'events/pipeline/handler/handler-thread',
+    'events/pipeline/base/handler/handler-thread',
   ]) {
     assert.match(readFileSync(join(ROOT, `dist/runtime/${path}.js`), 'utf8').slice(0, 20), '// A stub', path);
   }

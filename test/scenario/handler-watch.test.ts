@@ -6,7 +6,7 @@ import type { Runtime } from '../../runtime/app/index.ts';
 import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
 import { testTopology } from '../../runtime/app/testing/test-topology.ts';
 import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
-import { HandlerWatches } from '../../runtime/events/pipeline/handler/watches.ts';
+import { HandlerWatches } from '../../runtime/events/pipeline/base/handler/watches.ts';
 import { Observable } from '../../runtime/kit/rxjs.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';

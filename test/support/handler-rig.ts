@@ -5,7 +5,7 @@ import { defineHandler, type HandlerDefinition } from '../../core/hooks/define.t
 import type { Clock, Handler } from '../../core/hooks/steps.ts';
 import { type TestTopology, testTopology } from '../../runtime/app/testing/test-topology.ts';
 import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
-import type { PipelineStatus } from '../../runtime/events/pipeline/status/pipeline-status.ts';
+import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
 import { assert } from './suite.ts';
 
 export interface RigOptions<State>

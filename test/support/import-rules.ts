@@ -57,14 +57,20 @@ function events(folder: string, below: readonly string[]): ImportRule {
 
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
-  store labels tenants tasks state entries streams results task-requests operators scheduling timeline plan erase`;
-const PIPELINE_FOLDERS = `plugins schemas status memory effects topics handler config state source
-  intake dead-letters commit limiters duplicates cancels timeline entries labels streams tasks tenants task-requests executor erase sink
-  operators requests lifecycle reload maintenance keys`;
+  store labels tenants tasks state entries streams results task-requests operators scheduling timeline plan erase`.split(
+  /\s+/,
+);
+const PIPELINE_FOLDERS = Object.entries({
+  base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
+  'event-path': 'source intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts executor.ts operators',
+  'key-features': 'cancels.ts key-entries.ts count-states.ts streams tasks tenants task-requests erase-in-sink.ts',
+  running: 'sink requests.ts lifecycle',
+  operations: 'reload maintenance keys',
+}).flatMap(([group, names]) => names.split(' ').map((name) => `${group}/${name}`));
 
 /** Narrows a folder's rule: each of its parts imports only itself and the parts before it. */
-function inOrder(whole: ImportRule, names: string): ImportRule[] {
-  const parts = names.split(/\s+/).map((name) => whole.from + name + (name.endsWith('.ts') ? '' : '/'));
+function inOrder(whole: ImportRule, names: readonly string[]): ImportRule[] {
+  const parts = names.map((name) => whole.from + name + (name.endsWith('.ts') ? '' : '/'));
   const outside = whole.areas.filter((area) => area !== whole.from);
   return [...parts.map((from, at) => ({ ...whole, from, areas: [...outside, ...parts.slice(0, at + 1)] })), whole];
 }

@@ -12,8 +12,8 @@ import { MemoryEventLog } from '../../runtime/app/testing/memory-event-log.ts';
 import { ModelSubscription } from '../../runtime/app/testing/model-topic.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
+import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
-import type { PipelineStatus } from '../../runtime/events/pipeline/status/pipeline-status.ts';
 import { assert } from './suite.ts';
 
 export interface PathOptions<State> {

@@ -68,9 +68,9 @@ export const SLOW: readonly string[] = [
   'unit/runtime/app/testing/idle',
   'unit/runtime/app/testing/like-production',
   'unit/runtime/events/pipeline/erase',
-  'unit/runtime/events/pipeline/reload/live-limits',
-  'unit/runtime/events/pipeline/reload/reload',
-  'unit/runtime/events/pipeline/sink/work',
+  'unit/runtime/events/pipeline/operations/reload/live-limits',
+  'unit/runtime/events/pipeline/operations/reload/reload',
+  'unit/runtime/events/pipeline/running/sink/work',
   'unit/runtime/events/store/ordered-store',
   'simulation/shared-pipeline',
 ];

@@ -67,7 +67,7 @@ export const LONGEST: readonly string[] = [
   'interop/outgrown',
   'unit/runtime/app/testing/idle',
   'simulation/replica',
-  'unit/runtime/events/pipeline/reload/reload',
+  'unit/runtime/events/pipeline/operations/reload/reload',
   'unit/support/suite',
   'simulation/recipes',
   'simulation/zab',

@@ -9,7 +9,7 @@ import { offsetPath } from '../../core/events/topics/names.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import type { LagReport } from '../../runtime/app/requests/event-requests.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
-import { checkpointPath } from '../../runtime/events/pipeline/source/checkpoint.ts';
+import { checkpointPath } from '../../runtime/events/pipeline/event-path/source/checkpoint.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
 import { askAdmin } from './ask-admin.ts';
 import type { KilledService } from './killed-service.ts';

@@ -19,7 +19,7 @@ import { fieldOf, isReader, topicsOf } from '../../../core/events/plan/config-sh
 import { type Mismatch, mismatchesOf, movedRemoved } from '../../../core/events/plan/mismatches.ts';
 import { type Field, flag, number, object, optional, text } from '../../../core/kit/fields.ts';
 import { readMoves } from '../../events/move/stored-moves.ts';
-import { type Config, plainName } from '../../events/pipeline/config/pipeline-config.ts';
+import { type Config, plainName } from '../../events/pipeline/base/config/pipeline-config.ts';
 import { type CatalogReader, PLACE, readCatalog, type StoredCatalog } from './catalog-znodes.ts';
 import type { PartitionCount } from './partition-counts.ts';
 

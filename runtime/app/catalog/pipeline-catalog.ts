@@ -26,9 +26,13 @@ import {
 import { FORGOTTEN_PATH, withForgotten } from '../../../core/events/task-requests/forgotten.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { changeMoves } from '../../events/move/stored-moves.ts';
-import { type Config, withStoredNames } from '../../events/pipeline/config/pipeline-config.ts';
-import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/lifecycle/catalog-access.ts';
-import { Pauses } from '../../events/pipeline/lifecycle/pauses.ts';
+import { type Config, withStoredNames } from '../../events/pipeline/base/config/pipeline-config.ts';
+import {
+  ADMITTED,
+  type Admission,
+  type CatalogAccess,
+} from '../../events/pipeline/running/lifecycle/catalog-access.ts';
+import { Pauses } from '../../events/pipeline/running/lifecycle/pauses.ts';
 import { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -189,7 +193,7 @@ export class PipelineCatalog implements CatalogAccess {
     )
       throw new Error('another process has changed the catalog of pipelines: try again');
     await this.#recordForgotten(chosen);
-    const { removePipelineStores } = await import('../../events/pipeline/state/store-folders.ts');
+    const { removePipelineStores } = await import('../../events/pipeline/base/state/store-folders.ts');
     const stores = storeDirectoryOf(this.#options.config.ensemble);
     const kept = new Set(topicsOf(withStoredNames(this.#config, configuredIn(changes))).keys());
     for (const { after, wanted: pipeline } of chosen) {

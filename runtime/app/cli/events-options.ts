@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { TOPIC_PARTITIONS_MAX } from '../../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { parseKafkaAddress } from '../../events/move/kafka-address.ts';
-import type { ReleaseMode } from '../../events/pipeline/executor/executor.ts';
+import type { ReleaseMode } from '../../events/pipeline/event-path/executor.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { askingCommand, type RunCommand, withProcessOptions } from './client-port.ts';
 import { addFilter, FILTER_HELP, PLACE_HELP, parsePlace } from './events/arguments.ts';

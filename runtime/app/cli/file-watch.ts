@@ -13,7 +13,7 @@ import { type FSWatcher, readlinkSync, statSync, watch } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { hasCode } from '../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
-import { digestOfFile } from '../../events/pipeline/plugins/plugin-code.ts';
+import { digestOfFile } from '../../events/pipeline/base/plugins/plugin-code.ts';
 
 /** Longer than an editor or compiler takes between two files. */
 const QUIET_MS = 200;

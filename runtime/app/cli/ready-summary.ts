@@ -1,7 +1,7 @@
 /** The summary that `start` prints at a terminal once everything runs: addresses, directories, pipelines, and commands to try. */
 
 import { httpAddressOf } from '../../../core/events/plan/config-warnings.ts';
-import type { Config, PipelineConfig, StepConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Config, PipelineConfig, StepConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
 import type { RunningPorts } from '../runtime.ts';
 import type { ReadyReport } from '../start-runtime.ts';
 import { printable } from './printing.ts';

@@ -103,7 +103,7 @@ async function watchOwnFiles(liveConfig: () => LiveConfig, reloader: Reloader): 
     if (file === null) throw new Error('there is no configuration file');
     const [{ FileWatch }, { codeFiles }] = await Promise.all([
       import('./file-watch.ts'),
-      import('../../events/pipeline/plugins/plugin-code.ts'),
+      import('../../events/pipeline/base/plugins/plugin-code.ts'),
     ]);
     const files = () => new Map([[file, null], ...codeFiles()]);
     const changed = (paths: readonly string[]): Promise<void> => reloader.request(`${namesOf(paths)} changed`);

@@ -4,7 +4,7 @@ import { failureOf } from '../../../core/events/results/failure.ts';
 import { ConfigError, PluginError } from '../../../core/kit/errors.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { isStorageError } from '../../ensemble/storage/errors.ts';
-import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../../kit/logger.ts';
 import {
@@ -62,7 +62,8 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     runtime.onDeleted(() => process.exit(ExitCode.failure));
     const [hasBegun] = await Promise.all([
       Promise.race([begun.then(() => true), stopped.then(() => false)]),
-      pipelines && import('../../events/pipeline/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),
+      pipelines &&
+        import('../../events/pipeline/base/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),
     ]);
     const loaded = await loadForCommands().catch(reportUnloaded);
     const reloads = hasBegun

@@ -3,7 +3,7 @@
 import { partText } from '../../../core/events/disk/disk-text.ts';
 import { textOfMismatch } from '../../../core/events/plan/mismatches.ts';
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
-import type { MemoryStatus, PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { MemoryStatus, PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { lossAdvice } from '../../events/shared/loss-advice.ts';
 import { describeConnection } from '../connection.ts';
 import { type CombinedFlow, callMsOf, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';

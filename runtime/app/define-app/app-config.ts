@@ -9,8 +9,8 @@ import type { Plugin } from '../../../core/hooks/define.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { replicasIn } from '../../ensemble/storage/data-directory.ts';
-import { isPlugin } from '../../events/pipeline/plugins/is-plugin.ts';
-import { importCode, readCode } from '../../events/pipeline/plugins/plugin-code.ts';
+import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
+import { importCode, readCode } from '../../events/pipeline/base/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../config/load.ts';
 import { isOfApp, listedHandlers, listFolderOf } from './handler-list.ts';
 

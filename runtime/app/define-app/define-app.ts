@@ -7,7 +7,7 @@ import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { isPlugin } from '../../events/pipeline/plugins/is-plugin.ts';
+import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
 import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';

@@ -3,7 +3,7 @@
  * events, leaves the stored pipelines as they are, and hands the directory to the first guest that has pipelines.
  */
 
-import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
 import type { ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -45,8 +45,8 @@ async function topicsOfHandlers({ config, directory }: LoadedConfig) {
     .map((pipeline) => ({ ...pipeline, generator: null, operators: [] }));
   if (pipelines.length === 0) return [];
   const [{ checkPipelines }, { mainThreadLoader }] = await Promise.all([
-    import('../../events/pipeline/config/check-pipelines.ts'),
-    import('../../events/pipeline/plugins/plugin-loader.ts'),
+    import('../../events/pipeline/base/config/check-pipelines.ts'),
+    import('../../events/pipeline/base/plugins/plugin-loader.ts'),
   ]);
   const seams = seamsWith(() => {});
   const context = { loader: mainThreadLoader(directory, seams), origin: '', directory, seams };

@@ -6,10 +6,10 @@ import { ensemblePorts } from '../../ensemble/replica/ensemble-ports.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
 import { checkDataDirectory } from '../../ensemble/storage/data-directory.ts';
 import { systemCodeOf } from '../../ensemble/storage/errors.ts';
-import { checkPipelines } from '../../events/pipeline/config/check-pipelines.ts';
-import { startPoolsEarly } from '../../events/pipeline/handler/handler-pool.ts';
-import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
-import { schemasOf } from '../../events/pipeline/schemas/schemas.ts';
+import { checkPipelines } from '../../events/pipeline/base/config/check-pipelines.ts';
+import { startPoolsEarly } from '../../events/pipeline/base/handler/handler-pool.ts';
+import { mainThreadLoader } from '../../events/pipeline/base/plugins/plugin-loader.ts';
+import { schemasOf } from '../../events/pipeline/base/schemas/schemas.ts';
 import { pipelineSeams } from '../../events/shared/seams.ts';
 import type { Znodes } from '../../events/shared/znodes.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -146,9 +146,9 @@ export async function loadOwnerCode(): Promise<void> {
     import('../../client/bus-client.ts'),
     import('../../client/index.ts'),
     import('../../kit/bus/control.ts'),
-    import('../../events/pipeline/topics/observe.ts'),
+    import('../../events/pipeline/base/topics/observe.ts'),
     import('../../events/pipeline/pipelines.ts'),
-    import('../../events/pipeline/state/store-folders.ts'),
+    import('../../events/pipeline/base/state/store-folders.ts'),
     import('../../events/store/sqlite-engine.ts').then(({ preloadEngine }) => preloadEngine()),
     import('../../events/shared/client-znodes.ts'),
     import('../../events/shared/tree-access/client-tree.ts'),

@@ -18,7 +18,7 @@ import { resolve } from 'node:path';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../core/kit/errors.ts';
-import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../events/shared/seams.ts';

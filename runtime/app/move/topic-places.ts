@@ -19,10 +19,10 @@ import { type StepShape, topicsOf } from '../../../core/events/plan/config-shape
 import { deadLetterTopicOf, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { changeMoves, readMoves } from '../../events/move/stored-moves.ts';
-import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
-import { DRAIN_TIMEOUT_MS } from '../../events/pipeline/lifecycle/lifecycle.ts';
-import type { HoldOptions } from '../../events/pipeline/maintenance/maintenance.ts';
+import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
+import type { HoldOptions } from '../../events/pipeline/operations/maintenance/maintenance.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import { DRAIN_TIMEOUT_MS } from '../../events/pipeline/running/lifecycle/lifecycle.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../events/shared/seams.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';

@@ -4,7 +4,7 @@
  */
 
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import type { PipelineConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
 
 export type PipelineNames = readonly Pick<PipelineConfig, 'name' | 'formerNames'>[];
 

@@ -27,11 +27,11 @@ import type {
 } from '../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
-import type { RedriveOptions } from '../../events/pipeline/dead-letters/redrive.ts';
-import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
-import type { PauseOptions } from '../../events/pipeline/lifecycle/pauses.ts';
-import { listStates } from '../../events/pipeline/state/list-states.ts';
-import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/base/pipeline-status.ts';
+import { listStates } from '../../events/pipeline/base/state/list-states.ts';
+import type { RedriveOptions } from '../../events/pipeline/event-path/dead-letters/redrive.ts';
+import type { TimelineOptions } from '../../events/pipeline/operations/keys/timelines.ts';
+import type { PauseOptions } from '../../events/pipeline/running/lifecycle/pauses.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { Log } from '../../kit/logger.ts';
 import { filter, takeWhile } from '../../kit/rxjs.ts';

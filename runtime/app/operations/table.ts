@@ -10,7 +10,7 @@ import { parseLabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, json, list, number, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
-import type { Offsets } from '../../events/pipeline/keys/catch-up.ts';
+import type { Offsets } from '../../events/pipeline/operations/keys/catch-up.ts';
 import { change, type Feed, feed, type Operation, type OperationHost, read } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
 

@@ -2,7 +2,7 @@
 
 import { optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
-import type { TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { TopicStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { Runtime, RuntimeStatus } from '../runtime.ts';

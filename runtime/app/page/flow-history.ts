@@ -4,7 +4,7 @@
  * All pipelines count towards the total. The first `PIPELINES_MAX` also have a history of their own, of 12 KiB each.
  */
 
-import type { PipelineStatus, TasksStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { PipelineStatus, TasksStatus } from '../../events/pipeline/base/pipeline-status.ts';
 
 export const SAMPLE_MS = 5000;
 export const SAMPLES_MAX = 720;

@@ -3,7 +3,7 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { partText } from '../../../core/events/disk/disk-text.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
-import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
 import { callMsOf, describeHeld } from '../processes/combined-flows.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';

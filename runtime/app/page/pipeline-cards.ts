@@ -2,8 +2,8 @@
 
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { outputsOf, sideOutputsOf } from '../../../core/events/plan/config-shape.ts';
-import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
-import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { PipelineConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
+import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import type { PipelinesHost } from '../pipelines-host.ts';
 import { callMsOf } from '../processes/combined-flows.ts';

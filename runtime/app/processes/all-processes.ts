@@ -7,7 +7,7 @@ import type { EraseOptions, EraseResult, KeysToErase } from '../../../core/event
 import type { TaskPage, TaskPageRequest } from '../../../core/events/results/key-tasks.ts';
 import type { UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
-import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
+import type { TimelineOptions } from '../../events/pipeline/operations/keys/timelines.ts';
 import type { ReleaseOptions } from '../../events/pipeline/pipelines.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../events/shared/seams.ts';

@@ -2,7 +2,7 @@
 
 import { describeTenant } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
 import { sumWork } from '../../../core/events/scheduling/work.ts';
-import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
 
 /** How many tenants of a pipeline get a line. */

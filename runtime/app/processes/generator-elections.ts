@@ -12,7 +12,7 @@ import { type GeneratorHost, placeGenerators } from '../../../core/events/groups
 import type { Client } from '../../client/client.ts';
 import type { Hold } from '../../client/recipes/hold.ts';
 import { LeaderLatch } from '../../client/recipes/leader-latch.ts';
-import type { GeneratorLease } from '../../events/pipeline/config/sharing.ts';
+import type { GeneratorLease } from '../../events/pipeline/base/config/sharing.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 
 export const ELECTIONS_PATH = '/threadkeeper/generators';

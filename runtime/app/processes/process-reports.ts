@@ -1,8 +1,8 @@
 /** What a process tells the others about its status. */
 
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
+import type { PipelinesStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
-import type { PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import type { ConfigCondition, LiveConfig } from '../live-config/live-config.ts';
 import type { ProcessFacts } from './process-facts.ts';
 

@@ -4,7 +4,7 @@
  *
  *     /threadkeeper/processes/<name>    each process: see `ProcessFacts`
  *     /threadkeeper/generators/<name>   the election for each generator (generator-elections.ts)
- *     /threadkeeper/paused              paused pipelines (events/pipeline/pauses.ts)
+ *     /threadkeeper/paused              paused pipelines (lifecycle/pauses.ts)
  *     /threadkeeper/calls               calls from one to another (process-calls.ts)
  *     /threadkeeper/config/applied      the configuration (live-config/)
  *
@@ -13,9 +13,9 @@
 
 import type { Neighbours } from '../../../core/hooks/steps.ts';
 import type { ClientOptions, ObservableClient } from '../../client/index.ts';
-import type { SharingNames } from '../../events/pipeline/config/sharing.ts';
-import { PAUSED_PATH } from '../../events/pipeline/lifecycle/pauses.ts';
+import type { SharingNames } from '../../events/pipeline/base/config/sharing.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import { PAUSED_PATH } from '../../events/pipeline/running/lifecycle/pauses.ts';
 import { seedZnodes } from '../../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import type { GroupProcesses } from '../../events/topics/groups/previous-owners.ts';

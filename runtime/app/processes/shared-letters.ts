@@ -11,7 +11,7 @@ import type { GroupPosition } from '../../../core/events/groups/offset-tracker.t
 import { deadLetterIn } from '../../../core/events/results/dead-letter.ts';
 import type { FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
-import { DEAD_LETTERS_MAX } from '../../events/pipeline/dead-letters/dead-letters.ts';
+import { DEAD_LETTERS_MAX } from '../../events/pipeline/event-path/dead-letters/dead-letters.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { BROKERS_PATH, brokerGroupsPath } from '../../events/topics/groups/broker-member.ts';
 import { endOf, readBetween } from '../observers/external-reads.ts';

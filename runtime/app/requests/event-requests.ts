@@ -9,7 +9,7 @@ import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
 import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import type { TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { TopicStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { membersOfGroup } from '../../events/topics/admin/group-members.ts';
 import type { GroupSummary, TopicSummary } from '../../events/topics/admin/summaries.ts';
 import { type SearchOptions, searchTopic } from '../../events/topics/consume/topic-search.ts';
@@ -242,7 +242,7 @@ type Decoder = <Piece extends Pick<TailedEvent, 'event' | 'record'>>(piece: Piec
 /** Decodes keys and values by the topic's registry, or else by the ensemble's. */
 async function decoderOf({ pipelines }: Runtime, topic: string): Promise<Decoder> {
   const [{ decodedIfPossible }, { SchemaCache }] = await Promise.all([
-    import('../../events/pipeline/schemas/topic-schema.ts'),
+    import('../../events/pipeline/base/schemas/topic-schema.ts'),
     import('../../events/registry/schema-cache.ts'),
   ]);
   const schemas =

@@ -9,7 +9,7 @@ import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { derived, flag, number, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/keys/timelines.ts';
+import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/operations/keys/timelines.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { plain } from './operation-requests.ts';

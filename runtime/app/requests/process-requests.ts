@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Cron } from 'croner';
 import { type Field, number } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import type { PipelineConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { type RecentLine, recentLines } from '../../kit/logger.ts';
 import type { ReplicaConnections } from '../ensemble.ts';

@@ -7,7 +7,7 @@ import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed
 import { derived, json, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
 import { type AdminContext, type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import { hasCalls } from '../../events/pipeline/lifecycle/end-pipelines.ts';
+import { hasCalls } from '../../events/pipeline/running/lifecycle/end-pipelines.ts';
 import {
   type ConsumerOptions,
   type DeliveryOf,

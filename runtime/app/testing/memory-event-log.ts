@@ -18,7 +18,7 @@ import {
 } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../../core/hooks/topic-access.ts';
-import type { LocalTopics } from '../../events/pipeline/maintenance/erase.ts';
+import type { LocalTopics } from '../../events/pipeline/operations/maintenance/erase.ts';
 import { segmentSettingsOf } from '../../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../../events/topics/batches.ts';
 import { PUBLISH_EVENTS_MAX } from '../../events/topics/topic-log.ts';

@@ -12,9 +12,9 @@ import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { PluginLog, Propagator, StepContext, StepRecipe, TopicReading } from '../../../core/hooks/steps.ts';
 import { invariant } from '../../../core/kit/assert.ts';
-import type { Config, StepConfig } from '../../events/pipeline/config/pipeline-config.ts';
-import { PluginLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
-import type { TopicSchemaConfig } from '../../events/pipeline/schemas/schema-settings.ts';
+import type { Config, StepConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
+import { PluginLoader } from '../../events/pipeline/base/plugins/plugin-loader.ts';
+import type { TopicSchemaConfig } from '../../events/pipeline/base/schemas/schema-settings.ts';
 
 /** The options of `kafka` that change the flow of events. */
 interface KafkaFlow extends TopicReading {

@@ -24,9 +24,9 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
-import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
+import type { PipelinesStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
-import type { PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
@@ -379,7 +379,7 @@ export class TestTopology extends Operations {
     const run = () => this.#localCalls.perform(name, params, this.#host);
     if (OPERATIONS[name].access === 'read') return await run();
     // The clock must not run while the code loads.
-    if (name === 'erase') await import('../../events/pipeline/maintenance/erase.ts');
+    if (name === 'erase') await import('../../events/pipeline/operations/maintenance/erase.ts');
     const result = await this.#advanceUntilSettled(run());
     await this.clock.advance(0);
     return result;

@@ -30,28 +30,28 @@ import type { ExternalTopic, GeneratorInstances } from '../../../core/hooks/step
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
-import { type CheckedConfig, checkPipelines } from './config/check-pipelines.ts';
-import type { Config, RunningConfig } from './config/pipeline-config.ts';
-import { type GeneratorLease, runsHere } from './config/sharing.ts';
-import type { RedriveOptions, RedriveReport } from './dead-letters/redrive.ts';
-import type { ReleaseMode } from './executor/executor.ts';
-import { KeyOperations } from './keys/key-operations.ts';
-import type { TimelineOptions } from './keys/timelines.ts';
-import { type Admission, admitted, NO_CATALOG } from './lifecycle/catalog-access.ts';
-import { Lifecycle } from './lifecycle/lifecycle.ts';
-import type { PauseOptions } from './lifecycle/pauses.ts';
-import type { Pipeline } from './lifecycle/pipeline.ts';
-import { type RunningOptions, RunningPipelines } from './lifecycle/running-pipelines.ts';
-import { windDown } from './lifecycle/wind-down.ts';
-import type { EraseRole } from './maintenance/erase.ts';
-import type { Readers } from './maintenance/grow.ts';
-import { type HoldOptions, Maintenance, type MaintenanceOptions } from './maintenance/maintenance.ts';
-import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
-import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
-import type { TopicSchema } from './schemas/topic-schema.ts';
-import type { KeyStates } from './state/key-states.ts';
-import type { ParkedEvent, PipelinesStatus, TopicStatus } from './status/pipeline-status.ts';
-import type { Topic } from './topics/topic.ts';
+import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
+import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
+import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
+import type { ParkedEvent, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
+import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
+import type { TopicSchema } from './base/schemas/topic-schema.ts';
+import type { KeyStates } from './base/state/key-states.ts';
+import type { Topic } from './base/topics/topic.ts';
+import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
+import type { ReleaseMode } from './event-path/executor.ts';
+import { KeyOperations } from './operations/keys/key-operations.ts';
+import type { TimelineOptions } from './operations/keys/timelines.ts';
+import type { EraseRole } from './operations/maintenance/erase.ts';
+import type { Readers } from './operations/maintenance/grow.ts';
+import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
+import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
+import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
+import { Lifecycle } from './running/lifecycle/lifecycle.ts';
+import type { PauseOptions } from './running/lifecycle/pauses.ts';
+import type { Pipeline } from './running/lifecycle/pipeline.ts';
+import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
+import { windDown } from './running/lifecycle/wind-down.ts';
 
 interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
   /** Called when everything is ready, right before events flow. Default: does nothing. */
@@ -68,7 +68,7 @@ export interface ReleaseOptions extends ParkedSelection {
 /** A status must not wait long for a broker that is away, or a store that is rebuilt. Programs act on that of one pipeline. */
 const MEASURE_MS = { all: 1000, one: 5000 };
 
-type ObserveFeed = typeof import('./topics/observe.ts').observeFeed;
+type ObserveFeed = typeof import('./base/topics/observe.ts').observeFeed;
 
 /**
  * Starts the pipelines. Resolves when events flow.
@@ -82,7 +82,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   const loader = mainThreadLoader(directory, seams);
   const [checked, { observeFeed }] = await Promise.all([
     checkPipelines({ config, loader, origin, directory, seams, wrapHandler }),
-    import('./topics/observe.ts'),
+    import('./base/topics/observe.ts'),
   ]);
   const admission = admitted(await catalog.check(config, 'start'), origin);
   const pipelines = new Pipelines({ ...options, config }, seams, loader, observeFeed);
@@ -370,7 +370,7 @@ export class Pipelines {
   /** @internal Adds partitions to a topic at an external broker. */
   async growExternalTopic(topic: string, partitions: number, others?: Readers): Promise<void> {
     const all: Readers = async (name) => [await this.keys.readOffsets(name), ...((await others?.(name)) ?? [])];
-    await (await import('./maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions, all);
+    await (await import('./operations/maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions, all);
   }
 
   /** Returns null if the topic has no configured schema. @internal */

@@ -8,7 +8,7 @@
 import { textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
-import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/config/lint.ts';
+import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/base/config/lint.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
 import { exposuresOf } from '../../access/exposure.ts';
 import { partitionProblems } from '../../catalog/partition-counts.ts';

@@ -3,8 +3,8 @@
  * behind poison events, and cancels events.
  */
 
-import type { ReleaseMode } from '../../../events/pipeline/executor/executor.ts';
-import type { ParkedEvent, PipelineStatus } from '../../../events/pipeline/status/pipeline-status.ts';
+import type { ParkedEvent, PipelineStatus } from '../../../events/pipeline/base/pipeline-status.ts';
+import type { ReleaseMode } from '../../../events/pipeline/event-path/executor.ts';
 import { type AskFlags, ask, asking, askStream, printAnswer } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';

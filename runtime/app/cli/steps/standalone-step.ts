@@ -11,9 +11,9 @@ import type { HookTable, StepTable } from '../../../../core/hooks/plugin-hooks.t
 import type { EventLogAccess, PluginLog, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
 import { ConfigError, messageOf, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
-import { builtInNames } from '../../../events/pipeline/plugins/built-in.ts';
-import { checkOptions } from '../../../events/pipeline/plugins/check-options.ts';
-import { PluginLoader, pluginDeadline } from '../../../events/pipeline/plugins/plugin-loader.ts';
+import { builtInNames } from '../../../events/pipeline/base/plugins/built-in.ts';
+import { checkOptions } from '../../../events/pipeline/base/plugins/check-options.ts';
+import { PluginLoader, pluginDeadline } from '../../../events/pipeline/base/plugins/plugin-loader.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
 import { UsageError } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';

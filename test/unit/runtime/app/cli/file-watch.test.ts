@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { FileWatch } from '../../../../../runtime/app/cli/file-watch.ts';
-import { digestOfFile } from '../../../../../runtime/events/pipeline/plugins/plugin-code.ts';
+import { digestOfFile } from '../../../../../runtime/events/pipeline/base/plugins/plugin-code.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';

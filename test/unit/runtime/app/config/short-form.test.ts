@@ -7,7 +7,7 @@ import { inspectConfig, loadConfig } from '../../../../../runtime/app/config/loa
 import { shownConfig } from '../../../../../runtime/app/config/shown.ts';
 import { entryOf, sectionsOf } from '../../../../../runtime/app/live-config/config-entry.ts';
 import { testTopology } from '../../../../../runtime/app/testing/test-topology.ts';
-import { lintPipelines } from '../../../../../runtime/events/pipeline/config/lint.ts';
+import { lintPipelines } from '../../../../../runtime/events/pipeline/base/config/lint.ts';
 import { SYSTEM_SEAMS } from '../../../../../runtime/events/shared/seams.ts';
 import { startTestPipelines } from '../../../../support/pipelines.ts';
 import { assert, suite } from '../../../../support/suite.ts';

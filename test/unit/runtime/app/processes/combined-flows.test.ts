@@ -1,6 +1,6 @@
 import { combineFlows, combineLags } from '../../../../../runtime/app/processes/combined-flows.ts';
 import type { ProcessStatus } from '../../../../../runtime/app/processes/process-reports.ts';
-import type { PipelineStatus } from '../../../../../runtime/events/pipeline/status/pipeline-status.ts';
+import type { PipelineStatus } from '../../../../../runtime/events/pipeline/base/pipeline-status.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const combined = suite('app/processes/combined flows');

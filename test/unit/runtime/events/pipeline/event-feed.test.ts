@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
-import { BUFFER_MAX, EventFeed } from '../../../../../runtime/events/pipeline/topics/event-feed.ts';
-import { observeFeed } from '../../../../../runtime/events/pipeline/topics/observe.ts';
+import { BUFFER_MAX, EventFeed } from '../../../../../runtime/events/pipeline/base/topics/event-feed.ts';
+import { observeFeed } from '../../../../../runtime/events/pipeline/base/topics/observe.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const feed = suite('runtime/pipeline/event-feed');

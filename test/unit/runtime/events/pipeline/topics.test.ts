@@ -1,7 +1,7 @@
 /** Publishing what handlers emit to topics without transactions. */
 
-import { Topic } from '../../../../../runtime/events/pipeline/topics/topic.ts';
-import { Topics } from '../../../../../runtime/events/pipeline/topics/topics.ts';
+import { Topic } from '../../../../../runtime/events/pipeline/base/topics/topic.ts';
+import { Topics } from '../../../../../runtime/events/pipeline/base/topics/topics.ts';
 import { systemClock } from '../../../../../runtime/events/shared/seams.ts';
 import { sharedAbort } from '../../../../../runtime/kit/shared-abort.ts';
 import { bytesLeftBy } from '../../../../support/garbage.ts';

@@ -1,0 +1,90 @@
+/**
+ * A topic that a pipeline needs for itself, and creates when it first does: for dead letters, or for state and waiting events.
+ *
+ * Most pipelines never need one, and on a Kafka cluster each topic costs. A znode records that it exists, before anything is
+ * written to it. So a start, or another process, opens it without creating it.
+ */
+
+import { OWN_TOPICS_PATH } from '../../../../../core/events/topics/names.ts';
+import { retry } from '../../../../kit/retry.ts';
+import type { Seams } from '../../../shared/seams.ts';
+import { parentsOf, type Znodes } from '../../../shared/znodes.ts';
+import type { Topic } from './topic.ts';
+
+interface OwnTopicOptions {
+  readonly name: string;
+  /** Opens the topic with the pipeline's propagator, unless it is already open. */
+  readonly open: () => Promise<Topic>;
+  readonly znodes: Znodes;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+export function ownTopicPath(name: string): string {
+  return `${OWN_TOPICS_PATH}/${name}`;
+}
+
+export class OwnTopic {
+  readonly name: string;
+  /** Null until `create` or `find` has opened it. */
+  current: Topic | null = null;
+  readonly #options: OwnTopicOptions;
+  #opening: Promise<Topic> | null = null;
+
+  constructor(options: OwnTopicOptions) {
+    this.name = options.name;
+    this.#options = options;
+  }
+
+  /**
+   * Returns null if the topic was never created. Waits while the ensemble is unavailable.
+   * @throws any error from the propagator
+   */
+  async find(): Promise<Topic | null> {
+    return this.current ?? ((await this.#exists(ownTopicPath(this.name))) ? await this.create() : null);
+  }
+
+  /**
+   * Checks at startup whether a cluster rejects the topic, without waiting for an unavailable one. Throws like
+   * `create`.
+   */
+  async open(): Promise<void> {
+    await this.#options.open();
+  }
+
+  /** @throws any error from the propagator, for example if the cluster forbids creating topics */
+  create(): Promise<Topic> {
+    this.#opening ??= this.#create().catch((error: unknown) => {
+      this.#opening = null;
+      throw error;
+    });
+    return this.#opening;
+  }
+
+  async #create(): Promise<Topic> {
+    const { open, signal } = this.#options;
+    const topic = await open();
+    const path = ownTopicPath(this.name);
+    if (!(await this.#exists(path))) {
+      // A propagator may open while its broker is unavailable. Only a read shows that the topic exists.
+      for await (const _ of topic.propagator.scan(signal)) break;
+      for (const one of [...parentsOf(path), path]) await this.#ensure(one);
+    }
+    this.current = topic;
+    return topic;
+  }
+
+  async #exists(path: string): Promise<boolean> {
+    return (await this.#patiently(() => this.#options.znodes.read(path))) !== null;
+  }
+
+  /** A conflict means that it is there. */
+  async #ensure(path: string): Promise<void> {
+    if (await this.#exists(path)) return;
+    await this.#patiently(() => this.#options.znodes.commit([{ type: 'create', path, data: new Uint8Array() }]));
+  }
+
+  #patiently<Result>(call: () => Promise<Result>): Promise<Result> {
+    return retry(call, { time: this.#options.seams, signal: this.#options.signal });
+  }
+}

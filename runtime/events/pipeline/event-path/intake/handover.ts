@@ -1,0 +1,55 @@
+/**
+ * Ends the work of a partition that is about to move, while the others keep running (E350). The next owner waits meanwhile.
+ *
+ *     nothing more starts ──▶ running work gets stopTimeoutMs ──▶ the rest is interrupted ──▶ that is committed
+ */
+
+import type { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
+import type { Seams } from '../../../shared/seams.ts';
+
+const LOOK_MS = 20;
+/** How long an aborted call has to return. */
+const ABORTED_MS = 500;
+/** Hundreds of results may queue for a slow broker. But a process that cannot commit at all must not keep the partition. */
+const COMMIT_MS = 60_000;
+
+/** What a handover needs of a sink's tasks. */
+export interface LeavingTasks {
+  runningIn(partition: number): number;
+  isCommitting(partition: number): boolean;
+  interrupt(reason: string, partition: number): void;
+  /** Keeps the next owner from starting the tasks whose calls still run. */
+  leaveBehind(partition: number): void;
+}
+
+interface HandoverOptions {
+  readonly scheduler: Scheduler;
+  /** A reload may replace them meanwhile. */
+  readonly tasks: () => LeavingTasks | null | undefined;
+  readonly isOurs: () => boolean;
+  readonly stopTimeoutMs: number;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+/** @throws the signal's reason */
+export async function finishPartition(partition: number, options: HandoverOptions): Promise<void> {
+  const { scheduler, tasks, isOurs, stopTimeoutMs, seams, signal } = options;
+  const waitWhile = async (holds: () => unknown, ms: number): Promise<void> => {
+    for (const endMs = seams.clock.elapsedMs() + ms; isOurs() && holds() && seams.clock.elapsedMs() < endMs; )
+      await seams.clock.wait(LOOK_MS, signal);
+  };
+  const reason = `partition ${partition} moves, and stopTimeoutMs has passed`;
+  await waitWhile(() => tasks()?.runningIn(partition) || scheduler.countIn(partition, 'running'), stopTimeoutMs);
+  if (isOurs()) tasks()?.interrupt(reason, partition);
+  await waitWhile(() => tasks()?.runningIn(partition), ABORTED_MS);
+  if (isOurs()) tasks()?.leaveBehind(partition);
+  const isCommitting = () => tasks()?.isCommitting(partition) || scheduler.countIn(partition, 'committing') > 0;
+  await waitWhile(isCommitting, COMMIT_MS);
+  if (isOurs() && isCommitting())
+    seams.log.warn(
+      `partition ${partition} moves with results that were not committed within ${COMMIT_MS} ms: their work runs again`,
+    );
+  const running = scheduler.countIn(partition, 'running');
+  if (running > 0 && isOurs()) seams.log.warn(`${running} running events are aborted, and run again: ${reason}`);
+}

@@ -1,0 +1,71 @@
+/**
+ * Keeps the events of erased keys that a pipeline has not read yet away from its scheduler. They may be in memory already, or in a topic
+ * that cannot be rewritten.
+ *
+ *     open ──close──▶ a pull that has such a key waits ──open(ends)──▶ drops the key's events below the ends
+ */
+
+import type { Delivery } from '../../../../../core/events/contracts.ts';
+import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
+
+interface Backlog {
+  readonly keys: KeyMatcher;
+  /** By partition, until it is read that far. */
+  readonly ends: Map<number, number>;
+}
+
+export class KeyGate {
+  #closed: { readonly keys: KeyMatcher; readonly opened: Promise<void>; open(): void } | null = null;
+  readonly #passing = new Set<Promise<void>>();
+  #backlogs: readonly Backlog[] = [];
+
+  close(keys: KeyMatcher): void {
+    let open = (): void => {};
+    const opened = new Promise<void>((resolve) => (open = resolve));
+    this.#closed = { keys, opened, open };
+  }
+
+  /** Idempotent. */
+  open(): void {
+    this.#closed?.open();
+    this.#closed = null;
+  }
+
+  /** Writes an event of the key straight to the pipeline's store, once the gate is open for it. */
+  async pass(key: string, write: () => Promise<void>): Promise<void> {
+    while (this.#closed?.keys.has(key) === true) await this.#closed.opened;
+    const writing = write();
+    this.#passing.add(writing);
+    await writing.finally(() => this.#passing.delete(writing));
+  }
+
+  /** Resolves once the writes that have passed are over. */
+  async passed(): Promise<void> {
+    await Promise.allSettled(this.#passing);
+  }
+
+  /** From now on, `split` finds the events of these keys below the ends. */
+  drop(keys: KeyMatcher, ends: ReadonlyMap<number, number>): void {
+    if (ends.size > 0) this.#backlogs = [...this.#backlogs, { keys, ends: new Map(ends) }];
+  }
+
+  /** Null if the deliveries need not wait. */
+  waitFor(deliveries: readonly Delivery[]): Promise<void> | null {
+    const closed = this.#closed;
+    return closed !== null && deliveries.some(({ key }) => closed.keys.has(key)) ? closed.opened : null;
+  }
+
+  split(deliveries: readonly Delivery[]): Record<'kept' | 'erased', readonly Delivery[]> {
+    if (this.#backlogs.length === 0) return { kept: deliveries, erased: [] };
+    const [kept, erased]: [Delivery[], Delivery[]] = [[], []];
+    for (const delivery of deliveries) {
+      const { key, partition, offset } = delivery;
+      const isErased = this.#backlogs.some(({ keys, ends }) => keys.has(key) && offset < (ends.get(partition) ?? 0));
+      (isErased ? erased : kept).push(delivery);
+      for (const { ends } of this.#backlogs)
+        if (offset + 1 >= (ends.get(partition) ?? Infinity)) ends.delete(partition);
+    }
+    this.#backlogs = this.#backlogs.filter(({ ends }) => ends.size > 0);
+    return { kept, erased };
+  }
+}

@@ -1,0 +1,49 @@
+/**
+ * Keeps a task's request from starting once its caller has withdrawn it (E331).
+ *
+ * The request's event has a `withdrawid`, and the caller emits an event with the same value as `withdraws`. That event waits behind the
+ * request, so its commit also leaves a note in the caller's store, where the other pipeline looks before each attempt.
+ */
+
+import type { Delivery } from '../../../../../core/events/contracts.ts';
+import { addressInId } from '../../../../../core/events/task-requests/task-reply.ts';
+import { addressOf, type CommitPart } from '../../event-path/commit/commit.ts';
+import type { RequestPeers } from './request-peers.ts';
+
+const KEEP_MS = 90 * 86_400_000;
+const ID_MAX = 128;
+
+export const WITHDRAWALS: CommitPart = {
+  countOf: ({ result }) => result.events?.filter(({ event }) => event.withdraws !== undefined).length ?? 0,
+  addRecords({ events, result }, draft) {
+    for (const { event } of result.events ?? []) {
+      if (event.withdraws === undefined) continue;
+      const [{ partition }, expiresMs] = [addressOf(events), Math.ceil(draft.nowMs + KEEP_MS)];
+      draft.add({ type: 'note', partition, name: noteNameOf(event.withdraws), text: '', expiresMs });
+    }
+  },
+};
+
+/** Returns undefined while the caller's store is loading. */
+export type IsWithdrawn = (delivery: Delivery) => boolean | undefined;
+
+/** @param onLoaded  called when it is worth asking again */
+export function withdrawalCheck(peers: Pick<RequestPeers, 'all'>, onLoaded: () => void): IsWithdrawn {
+  const loading = new WeakSet<object>();
+  return ({ event, replyId = '' }) => {
+    const name = event.withdrawid === undefined ? undefined : addressInId(replyId)?.caller;
+    const caller = name === undefined ? undefined : peers.all().find(({ intake }) => intake.pipeline === name);
+    if (caller === undefined) return false;
+    const { store } = caller.intake;
+    caller.replies.follow();
+    const isWithdrawn = store.mirror.attempt(() => store.noteOf(noteNameOf(event.withdrawid)) !== null);
+    if (isWithdrawn !== undefined) return isWithdrawn;
+    if (!loading.has(store)) store.mirror.whenReady(() => loading.delete(store)).then(onLoaded, onLoaded);
+    loading.add(store);
+    return undefined;
+  };
+}
+
+function noteNameOf(id: unknown): string {
+  return `withdrawn/${String(id).slice(0, ID_MAX)}`;
+}

@@ -1,0 +1,374 @@
+/**
+ * The life of a task's attempt, from top to bottom: it takes a slot, runs, and ends in an outcome or a retry (E192).
+ *
+ *     begin ──▶ (its start is recorded) ──▶ run ──▶ end ─┬─▶ outcome
+ *                                            ▲           └─▶ its progress is committed ──▶ it waits in the store again
+ *                                          abort
+ *
+ * A task is busy from its beginning until its call has ended and all its writes are over, and only then can it begin again.
+ */
+
+import {
+  DISK_HOLD_MS,
+  runningTasksFor,
+  SMALL_DISK_BYTES,
+  unwrittenBytesFor,
+} from '../../../../../core/events/disk/disk-level.ts';
+import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
+import type { EventRetryPolicy } from '../../../../../core/events/scheduling/poison.ts';
+import type { TaskQueue } from '../../../../../core/events/scheduling/task-queue.ts';
+import {
+  type AttemptEnd,
+  afterAbort,
+  afterAttempt,
+  afterTakeover,
+  CrashGroup,
+  INTERRUPTED,
+  isLeftover,
+  isSuspect,
+  type TaskVerdict,
+} from '../../../../../core/events/scheduling/task-retry.ts';
+import { type StoredTask, type TaskProgress, taskEvent } from '../../../../../core/events/tasks/task-record.ts';
+import { CauseLog } from '../../../shared/pipeline-log.ts';
+import type { Seams } from '../../../shared/seams.ts';
+import type { StepName } from '../../base/handler/outcome.ts';
+import type { SentTasks } from '../../base/handler/sent-tasks.ts';
+import type { StartGate } from '../../base/memory/start-gate.ts';
+import type { Draft } from '../../event-path/commit/draft.ts';
+import { LINGER_LOOK_MS, type LingeringCalls } from './lingering-calls.ts';
+import type { TaskOutcomes } from './task-outcomes.ts';
+import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
+
+/** About so many recent calls make the mean duration. */
+const MEAN_CALLS = 16;
+
+/** `interrupted`: by a stop, a reload or a handover. `revoked`: its partition has moved, or its key is erased. */
+type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
+
+interface Attempt {
+  readonly callId: number;
+  readonly task: StoredTask;
+  readonly startedMs: number;
+  readonly startedElapsedMs: number;
+  isRunning: boolean;
+  abortedBy: AbortCause | null;
+  /** Lets the suspects of other pipelines run. */
+  readonly release: (() => void) | undefined;
+}
+
+interface TaskAttemptsOptions {
+  readonly pipeline: string;
+  readonly step: StepName;
+  readonly retry: EventRetryPolicy;
+  readonly intake: TaskIntake;
+  readonly sent: SentTasks;
+  readonly gate: StartGate;
+  readonly queue: TaskQueue;
+  readonly records: TaskRecords;
+  readonly outcomes: TaskOutcomes;
+  readonly lingering: LingeringCalls;
+  readonly seams: Seams;
+  /** The task is no longer busy, and has no outcome. */
+  readonly onFree: (task: StoredTask) => void;
+  readonly onChange: () => void;
+}
+
+export class TaskAttempts {
+  readonly counts = { retried: 0, failed: 0 };
+  /** Null until a call has ended. */
+  times: { readonly calls: number; readonly callsMs: number; readonly callMs: number } | null = null;
+  /** Whether a suspect runs, or waits to run alone. */
+  hasSuspect = false;
+  /** Whether the next task waits for room in its `CrashGroup`. */
+  isStaggered = false;
+  /** Why the gate holds the next task; null if it does not. */
+  gateProblem: string | null = null;
+  readonly #group = new CrashGroup();
+  readonly #options: TaskAttemptsOptions;
+  readonly #causes: CauseLog;
+  readonly #byCall = new Map<number, Attempt>();
+  readonly #byRef = new Map<string, Attempt>();
+  /** They have a slot, and wait for their thread. */
+  readonly #unsent = new Set<Attempt>();
+  /** By ref: how many of its updates are not committed. */
+  readonly #updates = new Map<string, number>();
+  readonly #updating = new Set<{ readonly task: StoredTask }>();
+  #lastCallId = 0;
+  #lastRetried: StoredTask | null = null;
+
+  constructor(options: TaskAttemptsOptions) {
+    this.#options = options;
+    this.#causes = new CauseLog(options.seams.log);
+    options.sent.onEnd = (callId, end) => this.#end(this.#byCall.get(callId), end);
+  }
+
+  get size(): number {
+    return this.#byRef.size;
+  }
+
+  get lastRetry() {
+    const task = this.#lastRetried;
+    if (task === null || this.#options.intake.partitionOf(task.home) === null) return null;
+    return { detail: `${describe(task)} is retried: ${task.failure}`, isUnavailable: task.outage !== undefined };
+  }
+
+  isBusy(ref: string): boolean {
+    return this.#byRef.has(ref) || this.#updates.has(ref) || this.#options.outcomes.has(ref);
+  }
+
+  /** The tasks whose attempts are still this process's. */
+  get running(): readonly StoredTask[] {
+    return [...this.#byRef.values()].flatMap(({ task, abortedBy }) => (abortedBy === 'revoked' ? [] : task));
+  }
+
+  hasUpdates(matches: (task: StoredTask) => boolean): boolean {
+    return [...this.#updating].some(({ task }) => matches(task));
+  }
+
+  /** Puts the task off if its call still runs in the process that had its partition. @returns whether it does */
+  waitsForOldCall(task: StoredTask): boolean {
+    const { lingering, queue, seams } = this.#options;
+    if (!lingering.has(task)) return false;
+    // In wall time, because it is stored.
+    const nowMs = seams.clock.now();
+    const dueMs = Math.ceil(nowMs + LINGER_LOOK_MS);
+    const failure = 'its call ignores its signal, and still runs in the process that had its partition';
+    this.#update(task, { ...INTERRUPTED, dueMs, lingersMs: dueMs, failure });
+    queue.onChanged(task.key);
+    return true;
+  }
+
+  /** When the task's current attempt began, in wall time. */
+  startOf(ref: string): number | undefined {
+    return this.#byRef.get(ref)?.startedMs;
+  }
+
+  /** Starts as many tasks as may run. */
+  start(now: Instant): void {
+    const { queue, records, outcomes, gate, intake } = this.#options;
+    const [oldest] = this.#byRef.values();
+    this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
+    this.isStaggered = false;
+    this.gateProblem = null;
+    while (!this.hasSuspect && !this.isStaggered && !outcomes.isFull) {
+      const next = queue.peek(now.elapsedMs);
+      const task = next && records.read(next.ref);
+      if (task === null) break;
+      if (this.diskProblem !== null) {
+        queue.nextMs = Math.min(queue.nextMs, now.elapsedMs + DISK_HOLD_MS);
+        break;
+      }
+      if (!gate.admitsTask(task, intake.store.keys.committed(task.key), this.size, now.elapsedMs)) {
+        this.gateProblem = gate.problem;
+        break;
+      }
+      this.#begin(task, now);
+    }
+    for (const attempt of this.#unsent) this.#run(attempt);
+  }
+
+  /** Why the disk lets no more tasks start; null if it does. */
+  get diskProblem(): string | null {
+    const { intake, outcomes } = this.#options;
+    const disk = intake.topic.propagator.diskGate;
+    if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return null;
+    const { freeBytes } = disk;
+    const isWriting = intake.store.mirror.isSaveLate || outcomes.heldChars > unwrittenBytesFor(freeBytes);
+    const isCrowded = isWriting || this.size >= runningTasksFor(freeBytes);
+    return (
+      disk.problemAt('tight') ?? (isCrowded ? 'the disk has little room for results, so fewer tasks run at once' : null)
+    );
+  }
+
+  #begin(stored: StoredTask, { wallMs, elapsedMs }: Instant): void {
+    const { intake, queue, records, retry, step } = this.#options;
+    if (stored.isUncertain && this.waitsForOldCall(stored)) return;
+    const load = intake.loadOf(stored.home);
+    const isLeft = isLeftover(stored, load);
+    const verdict: TaskVerdict = isLeft
+      ? afterTakeover(stored, load, retry, (one) => records.wasRebalanced(stored.home, one))
+      : { progress: {} };
+    if (verdict.end !== undefined) return this.conclude(stored, verdict);
+    const started =
+      isLeft || stored.crashes ? { process: load.process, load: load.id, atMs: Math.floor(wallMs) } : undefined;
+    const task = started === stored.started ? stored : { ...stored, ...verdict.progress, started };
+    this.hasSuspect = isSuspect(task);
+    if (this.hasSuspect && this.size > 0) return;
+    const laterMs = this.#group.join(task, elapsedMs);
+    if (laterMs !== null) {
+      this.isStaggered = true;
+      queue.nextMs = Math.min(queue.nextMs, laterMs);
+      return;
+    }
+    if (this.hasSuspect)
+      this.#causes.warn(`${describe(task)} runs alone`, {
+        ...step,
+        message: 'its thread or the process has ended repeatedly',
+      });
+    const solo = this.hasSuspect && isLeft ? intake.guard?.reserveSoloRun() : undefined;
+    const attempt = {
+      callId: ++this.#lastCallId,
+      task,
+      startedMs: wallMs,
+      startedElapsedMs: elapsedMs,
+      isRunning: false,
+      abortedBy: null,
+      release: solo?.release,
+    };
+    this.#byCall.set(attempt.callId, attempt);
+    this.#byRef.set(task.ref, attempt);
+    queue.onStarted(task, elapsedMs);
+    this.#options.gate.onTaskStarted(task, elapsedMs);
+    if (started === undefined) return void this.#unsent.add(attempt);
+    const record = (): void => this.#recordStart(attempt, { ...verdict.progress, started });
+    if (solo === undefined) record();
+    else void solo.ready.then(record).then(this.#options.onChange);
+  }
+
+  #recordStart(attempt: Attempt, progress: Partial<TaskProgress>): void {
+    if (!this.#byCall.has(attempt.callId)) return;
+    this.#update(attempt.task, progress, (isApplied) => {
+      if (!this.#byCall.has(attempt.callId)) return;
+      if (isApplied) this.#unsent.add(attempt);
+      else this.#abort(attempt, 'revoked', '');
+    });
+  }
+
+  #run(attempt: Attempt): void {
+    const { intake, records, sent, pipeline } = this.#options;
+    const { callId, task } = attempt;
+    const [record, resumed] = [intake.store.keys.committed(task.key), records.valueOf(task)];
+    const hasWritten = records.streams.hasWritten(task);
+    attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, hasWritten }, () =>
+      taskEvent(task, pipeline),
+    );
+    if (attempt.isRunning) this.#unsent.delete(attempt);
+  }
+
+  /** Commits something for a running attempt, before its end. The sink has to act afterwards. @throws Error if that is refused */
+  async write(callId: number, write: Omit<TaskWrite, 'isRetried'>): Promise<void> {
+    const attempt = this.#byCall.get(callId);
+    if (attempt === undefined || attempt.abortedBy === 'revoked')
+      throw new Error('this attempt of the task is over, so it can store nothing');
+    const isApplied = await new Promise((resolve) =>
+      this.#options.records.write(attempt.task, { ...write, isRetried: false }, resolve),
+    );
+    if (!isApplied) throw new Error('nothing was stored: the task has moved or is erased, or the log has the cause');
+  }
+
+  /** Aborts the task's attempt if its committed record says so. */
+  onStored(ref: string, task: StoredTask | null): void {
+    if (task?.status === 'ready' && task.failure !== undefined) this.#lastRetried = task;
+    else if (this.#lastRetried?.ref === ref) this.#lastRetried = null;
+    const attempt = this.#byRef.get(ref);
+    if (attempt === undefined) return;
+    if (task?.status !== 'ready') this.#abort(attempt, 'revoked', 'the task has ended elsewhere');
+    else if (task.isAborted) this.#abort(attempt, 'cancelled', 'the task was cancelled');
+  }
+
+  abortWhere(matches: (task: StoredTask) => boolean, cause: AbortCause, reason: string): void {
+    for (const attempt of [...this.#byRef.values()]) if (matches(attempt.task)) this.#abort(attempt, cause, reason);
+  }
+
+  /** Gives back the slots of attempts that have not reached their threads. */
+  recall(): void {
+    for (const attempt of [...this.#byRef.values()]) if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
+  }
+
+  /** Stops waiting for aborted calls. @param dueMs  before which their tasks neither start again nor end */
+  abandon(dueMs: number): void {
+    for (const attempt of [...this.#byRef.values()]) {
+      if (this.#options.intake.partitionOf(attempt.task.home) !== null)
+        this.#update(attempt.task, { ...INTERRUPTED, dueMs, lingersMs: dueMs });
+      attempt.abortedBy = 'interrupted';
+      this.#end(attempt, { type: 'interrupted' });
+    }
+  }
+
+  #abort(attempt: Attempt, cause: AbortCause, reason: string): void {
+    if (attempt.abortedBy !== null && cause !== 'revoked') return;
+    attempt.abortedBy = cause;
+    const { intake, records } = this.#options;
+    const { home, started } = attempt.task;
+    if (started !== undefined && intake.store.isShared && intake.partitionOf(home) === null)
+      records.noteRebalance(home, started.load);
+    // Now, because the process may not wait for the call.
+    if (cause === 'interrupted')
+      this.#update(attempt.task, { started: undefined, isUncertain: attempt.isRunning || attempt.task.isUncertain });
+    if (attempt.isRunning) this.#options.sent.abort(attempt.callId, reason);
+    else this.#end(attempt, { type: 'interrupted' });
+  }
+
+  /** The call may have returned while its abort was on the way. The abort counts. */
+  #end(attempt: Attempt | undefined, end: AttemptEnd): void {
+    if (attempt === undefined) return;
+    const { queue, retry, seams, onFree } = this.#options;
+    const { task, abortedBy } = attempt;
+    this.#byCall.delete(attempt.callId);
+    this.#byRef.delete(task.ref);
+    this.#unsent.delete(attempt);
+    if (task.crashes) this.#group.leave(task);
+    queue.onEnded(task);
+    if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
+    this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
+    if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
+    if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
+    else if (abortedBy !== null) onFree(task);
+    else this.conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
+    if (attempt.release !== undefined) this.#releaseSoloRun(task, attempt.release);
+  }
+
+  #countCall(ms: number): void {
+    const { calls = 0, callsMs = 0, callMs = 0 } = this.times ?? {};
+    this.times = {
+      calls: calls + 1,
+      callsMs: callsMs + ms,
+      callMs: callMs + (ms - callMs) / Math.min(calls + 1, MEAN_CALLS),
+    };
+  }
+
+  /** Only after its end is committed: another suspect may end the process at once. */
+  #releaseSoloRun(task: StoredTask, release: () => void): void {
+    const { outcomes, records, seams } = this.#options;
+    outcomes.commitHeld(seams.clock.elapsedMs(), false);
+    records.write(task, { count: 0, isRetried: false, add: () => {} }, release);
+  }
+
+  /** A request has no attempts, and ends here too. */
+  conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
+    const { outcomes, queue, step } = this.#options;
+    if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;
+    if (progress.outage?.tries === 1)
+      this.#causes.warn(`${describe(task)} waits for its target`, { ...step, message: progress.failure ?? '' });
+    if (end === undefined) return this.#update(task, progress);
+    if (end.type === 'failed') {
+      this.counts.failed += 1;
+      // A cancel is deliberate, so it needs no warning.
+      if (task.request === undefined || end.error.code !== 'cancelled')
+        this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...end.error });
+    }
+    outcomes.end(task, { progress, end });
+    queue.onChanged(task.key);
+  }
+
+  #update(task: StoredTask, progress: Partial<TaskProgress>, onSettled?: (isApplied: boolean) => void): void {
+    const { records, onFree } = this.#options;
+    const { ref } = task;
+    const add = (stored: StoredTask, draft: Draft): void => records.update(stored, progress, draft);
+    this.#updates.set(ref, (this.#updates.get(ref) ?? 0) + 1);
+    const write = { count: 1, isRetried: true, add, task };
+    this.#updating.add(write);
+    records.write(task, write, (isApplied) => {
+      this.#updating.delete(write);
+      const left = (this.#updates.get(ref) ?? 1) - 1;
+      if (left === 0) this.#updates.delete(ref);
+      else this.#updates.set(ref, left);
+      onSettled?.(isApplied);
+      if (!this.isBusy(ref)) onFree(task);
+    });
+  }
+}
+
+function describe({ name, key }: StoredTask): string {
+  return `task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`;
+}

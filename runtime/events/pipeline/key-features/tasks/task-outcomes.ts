@@ -1,0 +1,203 @@
+/**
+ * Brings each task's outcome to `onTask`, once (E191). The scheduler gets it like a timer that has come due, and the commit of its result
+ * removes the task.
+ *
+ * A fresh outcome is held in memory for a few milliseconds. If `onTask` has returned by then, the outcome needs no commit of its own.
+ */
+
+import type { PendingEvent, Status } from '../../../../../core/events/scheduling/pending-event.ts';
+import type { TaskVerdict } from '../../../../../core/events/scheduling/task-retry.ts';
+import {
+  type EndedTask,
+  endIn,
+  type StoredTask,
+  taskEvent,
+  taskOfEvent,
+} from '../../../../../core/events/tasks/task-record.ts';
+import type { Clock } from '../../../../../core/hooks/steps.ts';
+import type { WorkAccount } from '../../../../../core/kit/memory-budget.ts';
+import { merged } from '../../../../../core/kit/merged.ts';
+import { TransientMap } from '../../../../../core/kit/transient-map.ts';
+import { threadBudget } from '../../../../kit/thread-memory.ts';
+import { type Commit, type CommitPart, lettersOf } from '../../event-path/commit/commit.ts';
+import type { Draft } from '../../event-path/commit/draft.ts';
+import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
+
+/** Of the task, of the one that replaces it, and of its stream. */
+const END_RECORDS = 6;
+const HOLD_MS = 25;
+/** After a commit that was fenced. */
+const AGAIN_MS = 1000;
+/** With so many outcomes uncommitted, or once their results fill the memory budget, no task starts. */
+const HELD_MAX = 1024;
+const USEFUL_BYTES = 32 << 20;
+const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
+
+interface Held extends EndedTask<StoredTask> {
+  /** Null once it needs a commit of its own. */
+  pending: PendingEvent | null;
+  /** When it gets that, in elapsed time. */
+  commitAtMs: number;
+}
+
+interface TaskOutcomesOptions {
+  readonly pipeline: string;
+  readonly intake: TaskIntake;
+  readonly records: TaskRecords;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+export class TaskOutcomes implements CommitPart {
+  /** The elapsed time at which `commitHeld` has more to do. */
+  nextMs = Infinity;
+  readonly #options: TaskOutcomesOptions;
+  /** By ref: outcomes that are not committed, and of those the ones that the committer does not have. */
+  readonly #held = new Map<string, Held>();
+  readonly #unsent = new Set<Held>();
+  /** By ref: the commit that will remove the task. A dead letter may be redriven twice. */
+  readonly #taking = new TransientMap<string, Commit>();
+  readonly #memory: WorkAccount;
+  /** An outcome is found again and again while it waits for a slot, and its result may be large. */
+  #found = new WeakMap<PendingEvent, EndedTask>();
+
+  constructor(options: TaskOutcomesOptions) {
+    this.#options = options;
+    this.#memory = threadBudget.workAccount(USEFUL_BYTES, options.signal);
+  }
+
+  get heldChars(): number {
+    return this.#memory.bytes;
+  }
+
+  get held(): number {
+    return this.#held.size;
+  }
+
+  get isFull(): boolean {
+    return this.#held.size >= HELD_MAX || this.#memory.room <= 0;
+  }
+
+  has(ref: string): boolean {
+    return this.#held.has(ref);
+  }
+
+  hasAny(matches: (task: StoredTask) => boolean): boolean {
+    return [...this.#held.values()].some(({ task }) => matches(task));
+  }
+
+  /** Gives a ready task its outcome. Nothing changes that afterwards, unless it is lost before its commit. */
+  end(ready: StoredTask, { progress, end: given }: Required<TaskVerdict>): void {
+    const { clock, records } = this.#options;
+    const checkpoint = given.type === 'failed' && records.checkpointOf(ready);
+    const end = checkpoint ? { ...given, checkpoint } : given;
+    const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
+    // After a crash it is committed first, because `onTask` may have been the cause.
+    const pending = ready.started === undefined ? this.offer(task) : null;
+    const held = { task, end, pending, commitAtMs: pending === null ? 0 : clock.elapsedMs() + HOLD_MS };
+    this.#held.set(task.ref, held);
+    this.#unsent.add(held);
+    this.#memory.bytes += charsOf(held);
+  }
+
+  /** Gives the scheduler an outcome. @returns null if it has it already */
+  offer(task: StoredTask): PendingEvent | null {
+    const { intake, pipeline } = this.#options;
+    const [partition, event] = [intake.partitionOf(task.home) ?? task.home, taskEvent(task, pipeline)];
+    const delivery = { topic: intake.topic.name, partition, offset: -1, key: task.key, event };
+    return intake.scheduler.timers.armOutcome(delivery, task.dueMs);
+  }
+
+  /** Commits the outcomes that something holds up. Call it after the executor has started what it can. */
+  commitHeld(elapsedMs: number, mayStart: boolean): void {
+    this.nextMs = Infinity;
+    for (const held of this.#unsent) {
+      const status = held.pending?.status;
+      if (status === 'committing') continue;
+      const mayWait = status === undefined || (mayStart && ON_ITS_WAY.includes(status));
+      if (mayWait && elapsedMs < held.commitAtMs) this.nextMs = Math.min(this.nextMs, held.commitAtMs);
+      else this.#commit(held);
+    }
+  }
+
+  /** The task's end is committed, or the task is no longer ours. */
+  forget(ref: string): void {
+    const held = this.#held.get(ref);
+    if (held === undefined) return;
+    this.#held.delete(ref);
+    this.#unsent.delete(held);
+    this.#memory.bytes -= charsOf(held);
+  }
+
+  forgetWhere(matches: (task: StoredTask) => boolean): void {
+    for (const { task } of this.#held.values()) if (matches(task)) this.forget(task.ref);
+  }
+
+  /** What an outcome that is next in its key's queue stands for; null if that is handled or gone. */
+  find(outcome: PendingEvent): EndedTask | null {
+    const { event, key } = outcome.delivery;
+    const { records } = this.#options;
+    const { ref = '', id } = taskOfEvent(event) ?? {};
+    if (this.#taking.get(ref) !== undefined) return null;
+    const held = this.#held.get(ref);
+    if (held !== undefined) return held.task.id === id ? endedOf(held.task, held.end) : null;
+    const task = records.read(ref);
+    const status = event.redriveof === undefined ? 'ended' : 'dead';
+    if (task?.status !== status || task.id !== id || task.key !== key) return null;
+    const found = this.#found.get(outcome) ?? endedOf(task, endIn(records.valueOf(task)));
+    this.#found = new WeakMap([[outcome, found]]);
+    return found;
+  }
+
+  countOf(commit: Commit): number {
+    return takenBy(commit) === null ? 0 : END_RECORDS;
+  }
+
+  addRecords(commit: Commit, draft: Draft): void {
+    const { records } = this.#options;
+    const taken = takenBy(commit);
+    const task = taken && records.read(taken.ref, draft);
+    if (task === null || task.id !== taken?.id) return;
+    const status = lettersOf(commit).length > 0 ? 'dead' : 'taken';
+    const held = task.status === 'ready' ? this.#held.get(task.ref) : undefined;
+    if (held === undefined) records.take(task, status, draft);
+    else records.end(task, held, status, draft);
+  }
+
+  onAdded(commit: Commit): void {
+    const taken = takenBy(commit);
+    if (taken !== null) this.#taking.set(taken.ref, commit);
+  }
+
+  onCommitted(commit: Commit): void {
+    const taken = takenBy(commit);
+    if (taken !== null && this.#taking.get(taken.ref) === commit) this.#taking.delete(taken.ref);
+  }
+
+  onUndone(commit: Commit): void {
+    this.onCommitted(commit);
+  }
+
+  #commit(held: Held): void {
+    const { records, clock } = this.#options;
+    const add = (stored: StoredTask, draft: Draft): void => records.end(stored, held, 'ended', draft);
+    this.#unsent.delete(held);
+    records.write(held.task, { count: END_RECORDS + valueRecordsOf(charsOf(held)), isRetried: true, add }, () => {
+      if (this.#held.get(held.task.ref) !== held) return;
+      this.#unsent.add(Object.assign(held, { pending: null, commitAtMs: clock.elapsedMs() + AGAIN_MS }));
+    });
+  }
+}
+
+/** It goes to the handler's thread, so it has only what `onTask` needs. */
+function endedOf({ id, name, key, attempt, data, isUncertain }: StoredTask, end: EndedTask['end']): EndedTask {
+  return { task: { id, name, key, attempt, data, isUncertain }, end };
+}
+
+function takenBy({ type, events: [first] }: Commit): ReturnType<typeof taskOfEvent> {
+  return first?.kind === 'outcome' && type !== 'dropped' ? taskOfEvent(first.delivery.event) : null;
+}
+
+function charsOf({ end }: EndedTask): number {
+  return end.type === 'done' ? end.result.length : (end.checkpoint?.length ?? 0);
+}

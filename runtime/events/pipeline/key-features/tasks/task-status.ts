@@ -1,0 +1,66 @@
+/** What `status` says about a pipeline's tasks, also if its handler no longer declares them. */
+
+import type { TaskCounts } from '../../../../../core/events/tasks/task-index.ts';
+import type { TasksStatus } from '../../base/pipeline-status.ts';
+import type { TaskIntake } from './task-records.ts';
+import type { Tasks } from './tasks.ts';
+
+export const UNDECLARED = 'the handler no longer declares tasks';
+const HELD_BY = {
+  slots: 'all slots are taken (handler.concurrency), or they wait for a retry',
+  limiter: 'their limiter has no room',
+  limits: 'the handler has reached its limits',
+  tenant: 'their tenants or keys have reached limits.perTenant or limits.perKey, or wait for retryAfterMs',
+  key: 'their keys have reached limits.perKey, or 100 calls',
+};
+
+/** The sums over this process's partitions. */
+export function taskCountsOf(intake: Pick<TaskIntake, 'store' | 'partitionOf'>): TaskCounts {
+  const sum: TaskCounts = { open: 0, ended: 0, dead: 0 };
+  for (const [home, { tasks }] of Object.entries(intake.store.mirror.counts.partitions)) {
+    if (tasks === undefined || intake.partitionOf(Number(home)) === null) continue;
+    for (const name of ['open', 'ended', 'dead'] as const) sum[name] += tasks[name];
+    if (tasks.delayed) sum.delayed = (sum.delayed ?? 0) + tasks.delayed;
+    if (tasks.requests?.length) sum.requests = [...(sum.requests ?? []), ...tasks.requests];
+  }
+  return sum;
+}
+
+/** Empty if the pipeline has nothing to do with tasks. */
+export function taskStatusOf(
+  { open, ended, requests: byPipeline = [] }: TaskCounts,
+  tasks: Tasks | null,
+  { isPaused, requestProblem }: { readonly isPaused: boolean; readonly requestProblem: string | null },
+): { readonly tasks?: TasksStatus } {
+  const requests = byPipeline.reduce((sum, [, count]) => sum + count, 0);
+  if (tasks === null && open + ended + requests === 0) return {};
+  if (tasks === null)
+    return { tasks: { running: 0, waiting: open + requests, ended, retried: 0, failed: 0, reason: UNDECLARED } };
+  const { attempts, outcomes } = tasks;
+  const waiting = Math.max(0, open - attempts.size - outcomes.held);
+  const reason = requestProblem ?? (waiting === 0 ? null : reasonToWait(tasks, isPaused));
+  return {
+    tasks: {
+      running: attempts.size,
+      waiting,
+      ended: ended + outcomes.held,
+      ...attempts.counts,
+      ...attempts.times,
+      reason,
+      ...(tasks.isPaused && { isPaused: true }),
+      ...(attempts.lastRetry && { lastRetry: attempts.lastRetry }),
+      ...(requests > 0 && { requests }),
+    },
+  };
+}
+
+function reasonToWait({ attempts, outcomes, queue, isPaused: arePaused }: Tasks, isPaused: boolean): string {
+  if (isPaused) return 'the pipeline is paused';
+  if (arePaused) return 'its tasks are paused';
+  if (attempts.hasSuspect) return 'a thread or the process has ended repeatedly, so tasks run one at a time';
+  if (attempts.isStaggered) return 'a thread or the process has ended repeatedly, so tasks start a few at a time';
+  if (attempts.gateProblem !== null) return attempts.gateProblem;
+  if (attempts.diskProblem !== null) return attempts.diskProblem;
+  if (outcomes.isFull) return 'earlier outcomes are not committed yet';
+  return queue.heldBy === null ? 'they wait for a retry, or for a task that they replace' : HELD_BY[queue.heldBy];
+}

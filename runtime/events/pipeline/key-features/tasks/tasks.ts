@@ -1,0 +1,370 @@
+/**
+ * The tasks of one sink: connects their parts, and follows the store. Only a handler that declares tasks has it.
+ *
+ *     a result ──▶ records ──▶ store ──▶ queue ──▶ attempts ──▶ outcomes ──▶ scheduler ──▶ onTask
+ *                                ▲                    │ retry      │
+ *                                └────────────────────┴────────────┘
+ *
+ * Starts and aborts follow from committed records alone, so they are the same after a restart, and nothing here outlives a reload.
+ */
+
+import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
+import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
+import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
+import type { EventRetryPolicy } from '../../../../../core/events/scheduling/poison.ts';
+import type { LimiterMember } from '../../../../../core/events/scheduling/shared-limiter.ts';
+import { TaskQueue } from '../../../../../core/events/scheduling/task-queue.ts';
+import { afterAbort, isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
+import { DueCursors } from '../../../../../core/events/state/due-cursors.ts';
+import { keyInNoteName, type StoreRecord } from '../../../../../core/events/state/record-format.ts';
+import {
+  readyEntryOf,
+  type TaskIndex,
+  type TimedKind,
+  timedEntryOf,
+} from '../../../../../core/events/tasks/task-index.ts';
+import { type EndedTask, isTaskNote, type StoredTask, taskIn } from '../../../../../core/events/tasks/task-record.ts';
+import type { Seams } from '../../../shared/seams.ts';
+import type { MainServices } from '../../base/handler/main-calls.ts';
+import type { StepName } from '../../base/handler/outcome.ts';
+import type { SentTasks } from '../../base/handler/sent-tasks.ts';
+import { CHECKPOINT, WRITE } from '../../base/handler/task-writes.ts';
+import type { StartGate } from '../../base/memory/start-gate.ts';
+import type { CommitPart, Commits } from '../../event-path/commit/commit.ts';
+import type { LeavingTasks } from '../../event-path/intake/handover.ts';
+import { StreamWriter } from '../streams/stream-writer.ts';
+import { LingeringCalls } from './lingering-calls.ts';
+import { TaskAttempts } from './task-attempts.ts';
+import { TaskOutcomes } from './task-outcomes.ts';
+import { type TaskIntake, TaskRecords, type TaskWrite, valueRecordsOf } from './task-records.ts';
+
+/** How many entries of a partition it takes at a time. */
+const TAKE_MAX = 512;
+/** Events that may have ended the process run first. The next of them comes within this time. */
+const SUSPECTS_MS = 1000;
+
+interface TasksOptions {
+  readonly pipeline: string;
+  readonly step: StepName;
+  readonly retry: EventRetryPolicy;
+  readonly timeoutMs: number;
+  readonly intake: TaskIntake;
+  readonly sent: SentTasks;
+  readonly gate: StartGate;
+  readonly limiterOf: (name: string | undefined) => LimiterMember | null;
+  readonly main: MainServices;
+  readonly hasStreamReader: (key: string) => boolean;
+  readonly areTasksPaused: () => boolean;
+  readonly commits: Pick<Commits, 'add'>;
+  readonly seams: Seams;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
+  readonly onChange: () => void;
+}
+
+export class Tasks implements LeavingTasks {
+  /** In this order, so that `onTask` can start a task with the name of the one that has ended. */
+  readonly parts: readonly CommitPart[];
+  readonly queue: TaskQueue;
+  readonly attempts: TaskAttempts;
+  readonly outcomes: TaskOutcomes;
+  /** Requests whose time is up, by task id, with the pipeline that replies. `TaskRequests` takes them. */
+  readonly overdueRequests = new Map<string, string>();
+  /** The stop's time is over. */
+  isStopped = false;
+  /** No task starts, although the pipeline may run. */
+  isPaused: boolean;
+  readonly #options: TasksOptions;
+  readonly #records: TaskRecords;
+  readonly #lingering: LingeringCalls;
+  readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
+  /** `intake.loads` when the cursors last started over; null if they have to. */
+  #loads: number | null = null;
+  /** Tasks that are no longer busy, and may have been passed over meanwhile. */
+  readonly #freed = new Set<string>();
+  #erasing: KeyMatcher | null = null;
+  /** Elapsed times: when it has more to do, and until when it leaves the process to suspect events. */
+  #nextMs = Infinity;
+  #suspectsMs = 0;
+
+  constructor(options: TasksOptions) {
+    const { intake, sent, commits, seams, signal } = options;
+    const records = new TaskRecords(intake, commits, new StreamWriter(intake, options.hasStreamReader));
+    const outcomes = new TaskOutcomes({ ...options, records, clock: seams.clock });
+    const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
+    const queue = new TaskQueue({
+      ...sent.options,
+      read: (use) => this.#read(use),
+      isOwn: this.#mayStartIn,
+      limiterOf: options.limiterOf,
+      firstIn: (home, from, limiter) => this.#read((index) => index.firstReady(home, from, limiter)),
+      firstOf: (key, limiter) =>
+        this.#erasing?.has(key)
+          ? null
+          : this.#read((index) => index.firstReadyOf({ key, limiter }, isBusy, this.#mayStartIn)),
+    });
+    const cursorsOf = (kind: TimedKind) =>
+      new DueCursors((home, range) => this.#read((index) => index.timed(kind, home, range)));
+    this.#options = options;
+    this.#records = records;
+    this.#lingering = new LingeringCalls(options);
+    this.isPaused = options.areTasksPaused();
+    this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
+    this.parts = [outcomes, records];
+    this.queue = queue;
+    this.outcomes = outcomes;
+    this.attempts = new TaskAttempts({
+      ...options,
+      queue,
+      records,
+      outcomes,
+      lingering: this.#lingering,
+      onFree: ({ ref }) => this.#freed.add(ref),
+    });
+    this.#serveWrites();
+    const stop = intake.store.listen({
+      onRecord: (record) => this.#onRecord(record),
+      onLoaded: () => this.#startOver(),
+    });
+    signal.addEventListener('abort', stop, { once: true });
+  }
+
+  #serveWrites(): void {
+    const { main, onChange } = this.#options;
+    const { streams } = this.#records;
+    const store = (callId: number, text: string, add: TaskWrite['add']): Promise<void> => {
+      const stored = this.attempts.write(callId, { count: 3 + valueRecordsOf(text.length), add });
+      onChange();
+      return stored;
+    };
+    main.serve(CHECKPOINT, ({ callId, text, kept }) =>
+      store(callId, text, (task, draft) => {
+        this.#records.setCheckpoint(task, text, draft);
+        if (kept !== null) streams.keep(task, kept, draft);
+      }),
+    );
+    main.serve(WRITE, async ({ callId, lines }) => {
+      let sequence = 0;
+      await store(callId, lines ?? '', (task, draft) => {
+        sequence = lines === null ? streams.reset(task, draft) : streams.write(task, lines, draft);
+      });
+      return sequence;
+    });
+  }
+
+  /** Whether no call runs, and every outcome is committed. */
+  get isQuiet(): boolean {
+    return this.attempts.size + this.outcomes.held === 0;
+  }
+
+  /** Takes what has come due in the store. Call it before `Scheduler.wake`. @param mayEnd  whether waiting tasks may end */
+  takeDue(now: Instant, mayEnd: boolean): void {
+    this.#nextMs = Infinity;
+    this.#options.intake.store.mirror.attempt(() => this.#takeDue(now, mayEnd));
+  }
+
+  /** Call it after the executor has started its events. */
+  step(now: Instant, mayStart: boolean): void {
+    const { guard, store } = this.#options.intake;
+    const { elapsedMs } = now;
+    this.queue.nextMs = Infinity;
+    if (guard?.hasSoloRun) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
+    if (elapsedMs < this.#suspectsMs) this.#nextMs = Math.min(this.#nextMs, this.#suspectsMs);
+    else if (mayStart && !this.isStopped && !this.isPaused) store.mirror.attempt(() => this.attempts.start(now));
+    this.outcomes.commitHeld(elapsedMs, mayStart);
+  }
+
+  /** Milliseconds until it has something to do. */
+  waitMs({ elapsedMs }: Instant): number {
+    return Math.max(0, Math.min(this.#nextMs, this.queue.nextMs, this.outcomes.nextMs) - elapsedMs);
+  }
+
+  find(outcome: PendingEvent): EndedTask | null {
+    return this.#erasing?.has(outcome.delivery.key) ? null : this.outcomes.find(outcome);
+  }
+
+  get records(): Pick<TaskRecords, 'write' | 'reportLetter'> {
+    return this.#records;
+  }
+
+  /** Whether a request can get its outcome here and now. */
+  mayEnd({ status, isAborted, home, key, ref }: StoredTask): boolean {
+    return status === 'ready' && !isAborted && this.#isOwn(home) && !this.#erasing?.has(key) && !this.outcomes.has(ref);
+  }
+
+  setLimits(changed: Pick<SentTasks['options'], 'slots' | 'limits'>): void {
+    this.queue.setLimits(changed, this.#options.seams.clock.elapsedMs());
+    this.#loads = null;
+  }
+
+  /** The stored pauses may have changed. */
+  followPause(): void {
+    this.isPaused = this.#options.areTasksPaused();
+    if (this.isPaused) this.recall();
+    else this.#options.onChange();
+  }
+
+  /** The pipeline is paused. */
+  recall(): void {
+    this.attempts.recall();
+    queueMicrotask(this.#options.onChange);
+  }
+
+  /** Aborts the running tasks. They run again as the same attempt. @param partition  default: all */
+  interrupt(reason: string, partition?: number): void {
+    const { seams, onChange } = this.#options;
+    const count = partition === undefined ? this.attempts.size : this.runningIn(partition);
+    if (count > 0 && !this.isStopped)
+      seams.log.warn(`${count} running tasks are interrupted, which costs no attempt: ${reason}`);
+    this.attempts.abortWhere(partition === undefined ? () => true : this.#isIn(partition), 'interrupted', reason);
+    onChange();
+  }
+
+  stop(): void {
+    this.interrupt('the pipeline is stopping, and stopTimeoutMs has passed');
+    this.isStopped = true;
+  }
+
+  /** Stops waiting for interrupted calls. Those on the main thread outlive a reload, so their next attempts wait instead. */
+  abandon(why: 'stop' | 'reload'): void {
+    const { sent, seams, timeoutMs, onChange } = this.#options;
+    // In wall time, because it is stored.
+    const nowMs = seams.clock.now();
+    this.attempts.abandon(sent.options.isInline && why === 'reload' ? Math.ceil(nowMs + timeoutMs) : 0);
+    onChange();
+  }
+
+  /** A partition is about to move, so none of its tasks starts any more. */
+  onLeaving(): void {
+    this.#loads = null;
+  }
+
+  runningIn(partition: number): number {
+    return this.attempts.running.filter(this.#isIn(partition)).length;
+  }
+
+  isCommitting(partition: number): boolean {
+    const isIn = this.#isIn(partition);
+    return this.#lingering.unannounced > 0 || this.attempts.hasUpdates(isIn) || this.outcomes.hasAny(isIn);
+  }
+
+  leaveBehind(partition: number): void {
+    const left = this.attempts.running.filter(this.#isIn(partition));
+    if (left.length > 0)
+      this.#options.seams.log.warn(
+        `${left.length} calls ignore their signals, so their tasks wait until they have returned`,
+      );
+    for (const task of left) void this.#lingering.announce(task, () => this.attempts.startOf(task.ref) !== undefined);
+  }
+
+  onDropped(reason: string): void {
+    this.#revoke(({ home }) => !this.#isOwn(home), reason);
+  }
+
+  /** Ends the keys' tasks, and starts none of them while their records are removed. @param keys  null once that is over */
+  onErasing(keys: KeyMatcher | null): void {
+    this.#erasing = keys;
+    this.#revoke(({ key }) => keys?.has(key) === true, 'its key was erased');
+  }
+
+  #revoke(matches: (task: StoredTask) => boolean, reason: string): void {
+    this.attempts.abortWhere(matches, 'revoked', reason);
+    this.outcomes.forgetWhere(matches);
+    this.#loads = null;
+  }
+
+  #startOver(): void {
+    this.#loads = null;
+    this.#options.onChange();
+  }
+
+  #takeDue({ wallMs, elapsedMs }: Instant, mayEnd: boolean): void {
+    const { intake } = this.#options;
+    const { wake, outcome } = this.#cursors;
+    if (this.#loads !== intake.loads) this.#reset(elapsedMs);
+    for (const ref of this.#freed) {
+      this.#follow(this.#records.read(ref));
+      this.#freed.delete(ref);
+    }
+    const visit =
+      (act: (task: StoredTask) => void) =>
+      (_: number, { name: ref }: { readonly name: string }) => {
+        const task = this.#records.read(ref);
+        if (task !== null && !this.#erasing?.has(task.key)) act(task);
+      };
+    const roomIn = (home: number): number =>
+      intake.scheduler.timers.overdueIn(intake.partitionOf(home) ?? home) > TAKE_MAX ? 0 : TAKE_MAX;
+    const nextMs = Math.min(
+      outcome.take(
+        wallMs,
+        roomIn,
+        visit((task) => this.outcomes.offer(task)),
+      ),
+      wake.take(
+        wallMs,
+        () => (!mayEnd || this.outcomes.isFull || this.overdueRequests.size >= TAKE_MAX ? 0 : TAKE_MAX),
+        visit((task) => this.#wake(task)),
+      ),
+    );
+    this.#nextMs = elapsedMs + nextMs - wallMs;
+  }
+
+  #reset(elapsedMs: number): void {
+    const { intake } = this.#options;
+    const homes = Object.keys(intake.store.mirror.counts.partitions).map(Number).filter(this.#isOwn);
+    this.queue.reset(homes.filter(this.#mayStartIn));
+    for (const home of homes) intake.loadOf(home);
+    for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
+    if (intake.guard?.isActive) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
+    this.#loads = intake.loads;
+  }
+
+  /** Its backoff or its request's time is over, or it is aborted. */
+  #wake(task: StoredTask): void {
+    const { request } = task;
+    if (request !== undefined && !task.isAborted) this.overdueRequests.set(task.id, request.pipeline);
+    else if (!task.isAborted) {
+      this.#read((index) => index.wake(task));
+      this.queue.onReady(readyEntryOf(task));
+    } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
+    else if (!this.attempts.waitsForOldCall(task))
+      this.outcomes.end(
+        task,
+        afterAbort(task, request !== undefined || isLeftover(task, this.#options.intake.loadOf(task.home))),
+      );
+  }
+
+  #onRecord(record: StoreRecord): void {
+    if (record.type !== 'note' || !isTaskNote(record.name) || !this.#isOwn(record.partition)) return;
+    const task = taskIn(record);
+    this.queue.onChanged(task?.key ?? keyInNoteName(record.name) ?? '');
+    if (task?.status !== 'ready') this.outcomes.forget(record.name);
+    this.attempts.onStored(record.name, task);
+    this.#follow(task);
+  }
+
+  /** Lets the cursors and the queue find the task. */
+  #follow(task: StoredTask | null): void {
+    if (task === null || !this.#isOwn(task.home)) return;
+    const timed = timedEntryOf(task);
+    if (timed !== null) this.#cursors[timed.kind].rewind(task.home, timed.at, timed.dueMs);
+    if (task.status === 'ready' && !task.request && task.dueMs <= this.#options.seams.clock.now())
+      this.queue.onReady(readyEntryOf(task));
+  }
+
+  readonly #isOwn = (home: number): boolean => this.#options.intake.partitionOf(home) !== null;
+
+  readonly #mayStartIn = (home: number): boolean => {
+    const { intake } = this.#options;
+    const partition = intake.partitionOf(home);
+    return partition !== null && !intake.scheduler.isLeaving(partition);
+  };
+
+  #isIn(partition: number): (task: StoredTask) => boolean {
+    return ({ home }) => this.#options.intake.partitionOf(home) === partition;
+  }
+
+  #read<Result>(use: (index: TaskIndex) => Result): Result {
+    return this.#options.intake.store.mirror.read(({ tasks }) => use(tasks));
+  }
+}

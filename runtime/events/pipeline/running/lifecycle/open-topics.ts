@@ -1,0 +1,100 @@
+/**
+ * Opens the topics of a configuration: the declared ones, those of the pipelines, their dead letters and outputs, and the change
+ * logs of operators. Open topics stay as they are.
+ */
+
+import { stateTopicOf } from '../../../../../core/events/operators/state-log.ts';
+import type { EventLogAccess, StepContext } from '../../../../../core/hooks/steps.ts';
+import {
+  type CheckedConfig,
+  type CheckedPipeline,
+  type CheckedTopic,
+  makeStep,
+} from '../../base/config/check-pipelines.ts';
+import { Topic } from '../../base/topics/topic.ts';
+import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
+
+/** Each topic waits for several disk syncs. Opened together, they share them. */
+const OPENED_AT_ONCE = 128;
+
+/** @returns the names of the topics opened; if one fails, the others stay open */
+export async function openTopics(
+  checked: CheckedConfig,
+  services: PipelineServices,
+  opened: string[] = [],
+): Promise<readonly string[]> {
+  const openAll = async (topics: readonly CheckedTopic[]): Promise<void> => {
+    const missing = topics.filter(({ name }) => services.topics.get(name) === undefined);
+    for (let at = 0; at < missing.length; at += OPENED_AT_ONCE) {
+      const some = missing.slice(at, at + OPENED_AT_ONCE);
+      const outcomes = await Promise.allSettled(some.map((topic) => openTopic(topic, services)));
+      for (const outcome of outcomes) {
+        if (outcome.status === 'rejected') continue;
+        services.topics.add(outcome.value);
+        opened.push(outcome.value.name);
+      }
+      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    }
+  };
+  await openAll(checked.topics);
+  const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
+  await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state')));
+  return opened;
+}
+
+/** Opens a topic that a pipeline needs for itself, or finds it open. */
+export async function openOwnTopic(
+  topic: Pick<CheckedTopic, 'name' | 'purpose'> & { readonly of: CheckedPipeline },
+  services: PipelineServices,
+): Promise<Topic> {
+  const { topics, closing } = services;
+  const known = topics.get(topic.name);
+  if (known !== undefined) return known;
+  const opened = await openTopic(needed(topic.of, topic.name, topic.purpose), services);
+  const faster = topics.get(topic.name);
+  if (faster === undefined && !closing.aborted) topics.add(opened);
+  else await opened.close();
+  closing.throwIfAborted();
+  return faster ?? opened;
+}
+
+async function openTopic(needed: CheckedTopic, services: PipelineServices): Promise<Topic> {
+  const { name, propagator } = needed;
+  const made = await makeStep(propagator, 'propagator', contextOfTopic(needed, services));
+  return new Topic(
+    name,
+    made,
+    (events) => services.onPublished(name, events),
+    (text) => services.seams.log.warn(text),
+  );
+}
+
+/** The context of a topic's propagator. */
+export function contextOfTopic(
+  { pipeline, name, purpose, defaults }: CheckedTopic,
+  services: PipelineServices,
+): StepContext {
+  const log = services.eventLog;
+  // Here, so that it also holds for other plugins than `log` that use the event log.
+  const eventLog: EventLogAccess | null = log && {
+    topic: (topic, settings, reading) => log.topic(topic, settings, { ...reading, purpose, defaults }),
+    reader: (topic) => log.reader(topic),
+  };
+  return {
+    ...contextOf(pipeline ?? '', name, logsFor(pipeline ?? `topic ${name}`, { ...services, eventLog })),
+    purpose,
+  };
+}
+
+/** Whether the pipeline has operators with state, and a propagator that can store it in transactions. */
+export function needsChangeLog(
+  { config, operators }: CheckedPipeline,
+  { topics }: Pick<PipelineServices, 'topics'>,
+): boolean {
+  const { canPrepare, propagator } = topics.named(config.topic);
+  return canPrepare && propagator.canScan && operators.some(({ recipe }) => recipe.stateless !== true);
+}
+
+function needed({ config, propagator }: CheckedPipeline, name: string, purpose: CheckedTopic['purpose']): CheckedTopic {
+  return { name, pipeline: config.name, use: config.propagator.use, propagator, purpose };
+}
