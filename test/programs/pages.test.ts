@@ -3,7 +3,7 @@
  */
 
 import { execFile } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { copyFileSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
@@ -95,6 +95,7 @@ t('README.md: its handler, rc file and program print the reminder', async () => 
 t('docs/writing-plugins.md: the tests of its plugins pass', async () => {
   const project = makePageProject(readPage('docs/writing-plugins.md'));
   try {
+    copyFileSync(join(ROOT, 'examples/queue-propagator.mjs'), join(project.path, 'queue-propagator.mjs'));
     const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap'], { cwd: project.path });
     assert.match(stdout, /^# pass [1-9]/m);
     assert.match(stdout, /^# fail 0$/m);
