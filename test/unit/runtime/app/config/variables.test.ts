@@ -29,6 +29,12 @@ async function revealed(inline: object): Promise<string> {
   return JSON.stringify([entryOf(sections), shownConfig(config, placeholders)]);
 }
 
+t('a variable stays a string, even if it looks like JSON', async () => {
+  const env = { COUNT: '12', FLAG: 'true' };
+  const { config } = await loadConfig({ inline: withOptions({ a: '${env:COUNT}', b: '${env:FLAG}' }), env, cwd: '/' });
+  assert.equal(config.pipelines[0]?.handler?.options, { a: '12', b: 'true' });
+});
+
 t('${NAME} is filled in secrets, URLs and headers, and ${env:NAME} in any string', async () => {
   const options = {
     token: '${TOKEN}',

@@ -32,6 +32,14 @@ t('a start creates all handlers on two threads, and keeps one', async () => {
   assert.equal([workers.length, alive()], [2, 1]);
 });
 
+t('handlers that were created on one thread handle their events on different ones', async () => {
+  const names = ['a', 'b', 'c'];
+  await open(names, 600_000);
+  for (const name of names) await run.pipelines.publish(name, [{ type: 'job' }]);
+  await eventually(() => count('called') === 3);
+  assert.is(new Set(run.lines.flatMap((line) => /called \w on (\d+)/.exec(line)?.[1] ?? [])).size, 3);
+});
+
 t('idle threads end, also after a crash, and new work costs no attempt', async () => {
   await open(['a', 'b'], 1);
   await run.pipelines.publish('a', [{ type: 'exit' }]);

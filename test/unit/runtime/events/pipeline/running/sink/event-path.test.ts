@@ -225,6 +225,16 @@ for (const isTimer of [false, true]) {
   });
 }
 
+t('one kill makes no suspects, but repeated kills do', async () => {
+  const handler = (clock: Clock): Handler => ({ handle: (_, { signal }) => clock.wait(5000, signal) });
+  const rig = await PathRig.start({ handler });
+  await rig.publish(['slow']);
+  await rig.restart(10);
+  assert.is(linesWith(rig, /one at a time/), 0);
+  for (let kills = 0; kills < 2; kills += 1) await rig.restart(10);
+  assert.ok(linesWith(rig, /one at a time/) > 0);
+});
+
 t('kills cost a slow event no last attempt, and orderly stops make no suspects', async () => {
   const handler = (clock: Clock): Handler => ({ handle: (_, { signal }) => clock.wait(5000, signal) });
   const rig = await PathRig.start({ handler, settings: { retry: { attempts: 1 } } });
