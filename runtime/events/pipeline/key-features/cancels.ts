@@ -8,6 +8,7 @@
  * nothing.
  */
 
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import {
   byPartition,
@@ -124,7 +125,7 @@ export class Cancels {
   }
 
   /** Call it regularly: it removes the marks that can cover nothing any more. */
-  step(elapsedMs: number): void {
+  step({ elapsedMs }: Instant): void {
     if (this.#options.intake.scheduler.marks.size === 0 || elapsedMs < this.#sweepAtMs) return;
     this.#sweepAtMs = elapsedMs + SWEEP_MS;
     this.#sweep().catch(() => {}); // a partition has moved or is unavailable, so the next sweep does it

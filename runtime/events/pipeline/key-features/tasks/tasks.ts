@@ -164,7 +164,7 @@ export class Tasks implements LeavingTasks {
   }
 
   /** Call it after the executor has started its events. */
-  step(now: Instant, mayStart: boolean): void {
+  step(now: Instant, { mayStart }: { readonly mayStart: boolean }): void {
     const { guard, store } = this.#options.intake;
     const { elapsedMs } = now;
     this.queue.nextMs = Infinity;

@@ -102,6 +102,21 @@ interface SinkOptions extends StartGateOptions {
   readonly seams: Seams;
 }
 
+/** What the steps of one `onChange` tell later steps. */
+interface Pass {
+  waitsForDisk: boolean;
+  mayStart: boolean;
+  isBlocked: boolean;
+  indexMs: number | null;
+}
+
+/** What a part does after every change. */
+interface SinkStep {
+  step(now: Instant, pass: Pass): void;
+  /** Milliseconds until it has something to do; null if it waits for no time. Called after all steps. */
+  waitMs?(now: Instant, pass: Pass): number | null;
+}
+
 export class Sink implements IntakeReader {
   readonly intake: Intake;
   /** Null unless the handler declares them. */
@@ -119,11 +134,12 @@ export class Sink implements IntakeReader {
   readonly #cancels: Cancels;
   readonly #entries: KeyEntries;
   readonly #gate: StartGate;
+  readonly #steps: readonly SinkStep[];
   /** Default: the handler's limiter, if it has one. */
   readonly #limiterOf: (name?: string) => LimiterMember | null;
   readonly #closing = sharedAbort();
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
-  /** `intake.loads` at its last `onLoaded`. */
+  /** `intake.loads` as `#followLoads` last saw it. */
   #loads = 0;
   #isAttached = false;
   /** What the time-based work of operators is doing. */
@@ -188,6 +204,7 @@ export class Sink implements IntakeReader {
       onChange,
     });
     this.work = new WorkMeter({ sink: this, runner, clock: seams.clock });
+    this.#steps = this.#listSteps().filter((step) => step !== null);
     runner.listen((outcomes) => {
       if (signal.aborted) return;
       const { outage } = this.#executor;
@@ -639,43 +656,74 @@ export class Sink implements IntakeReader {
   /** Does everything that can be done now. Every change ends here. */
   onChange(): void {
     if (!this.isRunning) return;
-    const { runner, seams } = this.#options;
     const { intake } = this;
-    const now = instantOf(seams.clock);
-    // Also while it is paused, so that timers keep their place among the events.
-    intake.feed.step(now);
-    // Each reply or replaced task needs a commit, so many of them would hold up a reload or a stop. They stay stored meanwhile.
-    const mayEnd = !this.isPaused || this.#quietWaits === 0;
-    this.tasks?.takeDue(now, mayEnd);
-    if (mayEnd) this.requests?.step();
-    this.#scheduler.wake(now);
-    intake.markTimers();
-    this.#gate.step();
-    const waitsForDisk = diskHoldOf(intake, this.tasks)?.holds === 'everything';
-    const mayStart = !this.isPaused && !waitsForDisk && !this.#entries.isFull && !this.#isErasingEntries;
-    if (mayStart && this.#tick === 'waiting') this.#executor.start(now);
-    if (mayStart && this.#tick === 'due') this.#tickWhenQuiet();
-    this.#executor.settleExpired();
-    intake.guard?.step();
-    this.tasks?.step(now, mayStart);
-    if (this.#loads !== intake.loads) this.#onLoaded();
-    this.#cancels.step(now.elapsedMs);
-    if (!waitsForDisk) intake.readAhead(now);
-    const isBlocked = !this.isPaused && this.#isBlocked;
-    if (isBlocked) this.#scheduler.relieve(now.elapsedMs, runner.load.meanMs ?? 0);
-    // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
-    const indexMs = this.#committer.index.waitMs();
-    this.#committer.run();
-    intake.pullIfRoom();
-    const waitMs = this.#waitMs(now, indexMs, isBlocked);
-    this.#setAlarm(waitsForDisk ? Math.min(DISK_HOLD_MS, waitMs ?? Infinity) : waitMs, now);
+    const now = instantOf(this.#options.seams.clock);
+    const pass: Pass = { waitsForDisk: false, mayStart: false, isBlocked: false, indexMs: null };
+    let waitMs = Infinity;
+    for (const one of this.#steps) one.step(now, pass);
+    for (const one of this.#steps) waitMs = Math.min(waitMs, one.waitMs?.(now, pass) ?? Infinity);
+    this.#setAlarm(waitMs, now);
     const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
     if (!this.#isQuiet || isWaiting || (!this.isPaused && !intake.hasRoom)) this.#monitor.watch();
     this.#wake();
   }
 
-  /** Partitions have arrived, or this sink is new. */
-  #onLoaded(): void {
+  /** The steps of `onChange`, in order. Null stands for a part that this pipeline does not have. */
+  #listSteps(): readonly (SinkStep | null)[] {
+    const { intake, tasks } = this;
+    const { scheduler } = intake;
+    return [
+      // Take what is due. Also while it is paused, so that timers keep their place among the events.
+      intake.feed,
+      tasks && { step: (now) => this.#takeDueTasks(now) },
+      { step: (now) => scheduler.wake(now), waitMs: (now) => scheduler.waitMs(now) },
+      { step: () => intake.markTimers() },
+      // Start events, then tasks.
+      { step: () => this.#gate.step(), waitMs: (now) => this.#gate.nextMs - now.elapsedMs },
+      { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
+      intake.guard,
+      tasks,
+      // Clean up, and make room.
+      { step: () => this.#followLoads() },
+      this.#cancels,
+      { step: (now, pass) => this.#makeRoom(now, pass), waitMs: (_, pass) => (pass.isBlocked ? STUCK_MS : null) },
+      // Commit, and pull. At an `indexMs` of 0, the committer is already working on it.
+      { step: (_, pass) => this.#commit(pass), waitMs: (_, pass) => pass.indexMs || null },
+      { step: () => intake.pullIfRoom() },
+    ];
+  }
+
+  #takeDueTasks(now: Instant): void {
+    // Each reply or replaced task needs a commit, so many of them would hold up a reload or a stop. They stay stored meanwhile.
+    const mayEnd = !this.isPaused || this.#quietWaits === 0;
+    this.tasks?.takeDue(now, mayEnd);
+    if (mayEnd) this.requests?.step();
+  }
+
+  #start(now: Instant, pass: Pass): void {
+    pass.waitsForDisk = diskHoldOf(this.intake, this.tasks)?.holds === 'everything';
+    pass.mayStart = !this.isPaused && !pass.waitsForDisk && !this.#entries.isFull && !this.#isErasingEntries;
+    if (pass.mayStart && this.#tick === 'waiting') this.#executor.start(now);
+    if (pass.mayStart && this.#tick === 'due') this.#tickWhenQuiet();
+    this.#executor.settleExpired();
+  }
+
+  /** Moves waiting events to the index, so that the events behind them can be read. */
+  #makeRoom(now: Instant, pass: Pass): void {
+    if (!pass.waitsForDisk) this.intake.readAhead(now);
+    pass.isBlocked = !this.isPaused && this.#isBlocked;
+    if (pass.isBlocked) this.#scheduler.relieve(now.elapsedMs, this.#options.runner.load.meanMs ?? 0);
+  }
+
+  #commit(pass: Pass): void {
+    // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
+    pass.indexMs = this.#committer.index.waitMs();
+    this.#committer.run();
+  }
+
+  /** Acts if partitions have arrived, or this sink is new. */
+  #followLoads(): void {
+    if (this.#loads === this.intake.loads) return;
     const { open, ended, requests = [] } = taskCountsOf(this.intake);
     this.#loads = this.intake.loads;
     this.replies.sweep();
@@ -701,25 +749,12 @@ export class Sink implements IntakeReader {
     return running < slots;
   }
 
-  #waitMs(now: Instant, indexMs: number | null, isBlocked: boolean): number | null {
-    const waitMs = Math.min(
-      this.#scheduler.waitMs(now) ?? Infinity,
-      this.intake.feed.waitMs(now) ?? Infinity,
-      this.tasks?.waitMs(now) ?? Infinity,
-      this.#gate.nextMs - now.elapsedMs,
-      // At 0, the committer is already working on it.
-      indexMs || Infinity,
-      isBlocked ? STUCK_MS : Infinity,
-    );
-    return waitMs === Infinity ? null : waitMs;
-  }
-
   /** One timer, for whatever comes next. One that fires too early does no harm. */
-  #setAlarm(waitMs: number | null, { elapsedMs }: Instant): void {
-    if (waitMs !== null && this.#alarm !== null && this.#alarm.atMs <= elapsedMs + waitMs + 0.5) return;
+  #setAlarm(waitMs: number, { elapsedMs }: Instant): void {
+    if (waitMs !== Infinity && this.#alarm !== null && this.#alarm.atMs <= elapsedMs + waitMs + 0.5) return;
     this.#alarm?.abort.abort(null);
     this.#alarm = null;
-    if (waitMs === null) return;
+    if (waitMs === Infinity) return;
     const alarm = { atMs: elapsedMs + waitMs, abort: new AbortController() };
     this.#alarm = alarm;
     this.#options.seams.clock.wait(Math.min(ALARM_MAX_MS, waitMs), alarm.abort.signal, waitMs).then(
