@@ -155,7 +155,7 @@ export class IndexPlan {
 /** Its results may be committed already, offsets included. Discarded ones are about to come back. */
 function mustDefer({ first }: KeyQueue): boolean {
   // Only the first event's attempt is stored again, so a retry waits for the `setState` that has overtaken it.
-  if (first?.kind === 'set' && first.stored !== null) return true;
+  if (first?.kind.overtakes && first.stored !== null) return true;
   return first !== null && (first.status === 'committing' || first.isDiscarded);
 }
 
@@ -168,7 +168,7 @@ function takeFrom({ first, lastStored }: KeyQueue, taken: ToStore[], max: number
   for (let event = lastStored === null ? first : lastStored.next; event !== null; event = event.next) {
     if (taken.length >= max) return false;
     // A `setState` keeps its first record, because from a gap it could not pass a stuck event.
-    if (event.status !== 'revoked' && (event.kind !== 'set' || event.rank === null)) taken.push(toStore(event));
+    if (event.status !== 'revoked' && (!event.kind.overtakes || event.rank === null)) taken.push(toStore(event));
   }
   return true;
 }

@@ -32,8 +32,8 @@ export class KeyQueue {
   isReady = false;
   /** It waits behind a parked event. */
   isBlocked = false;
-  /** It may have a `setState`. */
-  mayHaveSet = false;
+  /** It may have work that overtakes, such as a `setState`. */
+  mayHaveOvertaker = false;
   /** Some of its events may be only in the store: see fair/gap.ts. */
   mayHaveGap = false;
   /** Owned by `FairQueues`, which imports this file. */
@@ -58,17 +58,17 @@ export class KeyQueue {
     else this.last.next = event;
     this.last = event;
     this.cursor ??= event;
-    this.mayHaveSet ||= event.kind === 'set';
+    this.mayHaveOvertaker ||= event.kind.overtakes;
     this.length += 1;
     if (event.hasCredit) this.credits += 1;
   }
 
-  /** Moves its first `setState` to the front. Nothing may be in progress. @returns false if it has none */
-  promoteSet(): boolean {
+  /** Moves its first work that overtakes to the front. Nothing may be in progress. @returns false if it has none */
+  promoteOvertaker(): boolean {
     const { first } = this;
     let event = first;
-    while (event !== null && event.kind !== 'set') event = event.next;
-    this.mayHaveSet = event !== null;
+    while (event !== null && !event.kind.overtakes) event = event.next;
+    this.mayHaveOvertaker = event !== null;
     if (first === null || event === null || event === first) return false;
     this.remove(event);
     Object.assign(event, { queue: this, next: first, sequence: first.sequence - 0.5 });

@@ -17,14 +17,7 @@ import { deliveryIn, type StoredEvent } from '../state/record-format.ts';
 import type { Rank } from '../tenants/lane.ts';
 import type { DueItem } from './due-queue.ts';
 import type { GivenUp, Outage } from './poison.ts';
-
-/**
- * What waits in a key's queue. Only an `event` can have an offset and a credit, and start together with others.
- * - `timer`: fires the earliest timer of its key. It is a `PendingTimer`.
- * - `set`: a `setState`, which passes events that are stuck.
- * - `outcome`: a task has ended. It is a `PendingTimer` too, unless it is redriven.
- */
-export type WorkKind = 'event' | 'timer' | 'set' | 'outcome';
+import { WORK_KINDS, type WorkKind } from './work-kinds.ts';
 
 export type Status =
   | 'new'
@@ -114,8 +107,7 @@ for (const status of STATUSES) {
 
 export class PendingEvent implements DueItem {
   readonly partition: number;
-  /** Work from the index counts as an `event` until it joins its queue, because only then is its text read. */
-  kind: WorkKind = 'event';
+  readonly kind: WorkKind;
   /** Only `StatusCounts.move` changes it. */
   row = ROWS.new;
   /** The number of its current or next attempt, starting at 1. */
@@ -150,8 +142,9 @@ export class PendingEvent implements DueItem {
   #delivery: Delivery | null;
 
   /** @param delivery  null for a stored event, or a timer that is not due */
-  constructor(partition: number, delivery: Delivery | null) {
+  constructor(partition: number, delivery: Delivery | null, kind = WORK_KINDS.event) {
     this.partition = partition;
+    this.kind = kind;
     this.#delivery = delivery;
   }
 
@@ -173,12 +166,12 @@ export class PendingEvent implements DueItem {
 
   /** Whether it starts without the events behind it. */
   get isSolitary(): boolean {
-    return this.isAlone || this.attempt > 1 || this.kind !== 'event' || this.givenUp !== null;
+    return this.isAlone || this.attempt > 1 || !this.kind.isPublished || this.givenUp !== null;
   }
 
   /** Whether its offset is not committed yet. Only such events count towards `inFlightMax`. */
   get hasCredit(): boolean {
-    return this.stored === null && this.kind === 'event';
+    return this.stored === null && this.kind.isPublished;
   }
 
   /** Whether the runner or the committer has it. */
@@ -191,9 +184,9 @@ export class PendingEvent implements DueItem {
     return this.status === 'stale' || this.status === 'revoked';
   }
 
-  /** While a stored event waits, only its text stays in memory, which is a third of the size. A timer's text may be older. */
+  /** While a stored event waits, only its text stays in memory, which is a third of the size. */
   shrink(): void {
-    if (this.stored !== null && this.stored.text !== null && !this.isInProgress && this.kind !== 'timer')
+    if (this.stored !== null && this.stored.text !== null && !this.isInProgress && !this.kind.followsRecord)
       this.#delivery = null;
   }
 }

@@ -18,8 +18,6 @@ import { type Instant, isExpired, timesOf } from '../envelope/event-times.ts';
 import type { KeyMatcher } from '../envelope/key-selection.ts';
 import { firingOf, isFiring } from '../state/key-record.ts';
 import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/record-format.ts';
-import { isSet } from '../state/set-state.ts';
-import { isOutcome } from '../tasks/task-record.ts';
 import { STAMPS_PER_MS } from '../tenants/lane.ts';
 import { CancelMarks } from './cancel-marks.ts';
 import { DueQueue } from './due-queue.ts';
@@ -35,6 +33,7 @@ import type { Retry } from './poison.ts';
 import type { LimiterMember } from './shared-limiter.ts';
 import { PendingTimer, Timers } from './timers.ts';
 import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
+import { kindOfStored, WORK_KINDS } from './work-kinds.ts';
 
 /** While more queues than this are ready, delayed events that are due wait in the due queue, where they are smaller. */
 const READY_MAX = 4096;
@@ -340,7 +339,9 @@ export class Scheduler {
     this.#followClock(now);
     for (const { partition, stored, delivery = null } of waiting) {
       const isDelayed = stored.as === AS_DELAYED;
-      const event = isDelayed ? new PendingEvent(partition, delivery) : this.#revive(stored, partition);
+      const event = isDelayed
+        ? new PendingEvent(partition, delivery, kindOfStored(delivery ?? stored.text ?? ''))
+        : this.#revive(stored, partition);
       this.#store(event, stored);
       if (this.#cancelIfMarked(event, now)) continue;
       if (isDelayed) {
@@ -534,7 +535,7 @@ export class Scheduler {
     const held = [...this.#queues.all().flatMap((queue) => queue.events()), ...delayed];
     const stopped: PendingEvent[] = [];
     for (const event of held) {
-      const isMatch = event.kind !== 'timer' && !event.isCancelled && matches(event);
+      const isMatch = event.kind.isCancellable && !event.isCancelled && matches(event);
       event.shrink();
       if (!isMatch) continue;
       event.isCancelled = true;
@@ -753,9 +754,10 @@ export class Scheduler {
   /** The event or timer that waited in its key's queue when it was stored. */
   #revive({ text }: StoredEvent, partition: number): PendingEvent {
     const delivery = deliveryIn(text ?? '');
-    if (isOutcome(delivery)) return this.timers.addOutcome({ ...delivery, partition });
+    const kind = kindOfStored(delivery);
+    if (kind === WORK_KINDS.outcome) return this.timers.addOutcome({ ...delivery, partition });
     const { key } = delivery;
-    if (key === null || !isFiring(delivery)) return new PendingEvent(partition, delivery);
+    if (key === null || !isFiring(delivery)) return new PendingEvent(partition, delivery, kind);
     const timer = this.timers.has(key) ? new PendingTimer({ partition, key }) : this.timers.add({ partition, key });
     return Object.assign(timer, { delivery });
   }
@@ -786,7 +788,7 @@ export class Scheduler {
 
   #joinTimer(timer: PendingTimer, now: Instant): void {
     const { partition, key } = timer;
-    if (timer.kind === 'timer')
+    if (timer.kind.followsRecord)
       timer.delivery = firingOf(
         { topic: this.#settings.topic, partition, key },
         Math.max(timer.dueMs, this.timers.clockOf(partition)),
@@ -797,8 +799,6 @@ export class Scheduler {
 
   #join(event: PendingEvent, now: Instant): KeyQueue {
     const queue = this.#queues.open(this.#keyOf(event), now.elapsedMs);
-    if (event.stored !== null && isSet(event.delivery)) event.kind = 'set';
-    else if (event.stored !== null && isOutcome(event.delivery)) event.kind = 'outcome';
     this.#counts.move(event, 'join');
     this.#append(queue, event, now);
     if (this.#fair !== null) this.#rank(event, now.wallMs);
@@ -864,7 +864,7 @@ export class Scheduler {
   }
 
   #cancelIfMarked(event: PendingEvent, now: Instant): boolean {
-    if (this.marks.size === 0 || event.kind === 'timer') return false;
+    if (this.marks.size === 0 || !event.kind.isCancellable) return false;
     if (!this.marks.cover(event.delivery, (event.stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS)) return false;
     event.isCancelled = true;
     this.cancelled.add(event);
@@ -899,13 +899,12 @@ export class Scheduler {
     return false;
   }
 
-  /** A `setState` calls no service. */
   #sharedFor(event: PendingEvent | null): LimiterMember | null {
-    return event?.kind === 'set' ? null : this.shared;
+    return event?.kind.callsHandler === false ? null : this.shared;
   }
 
   #isStopped({ partition, kind }: PendingEvent): boolean {
-    return this.#stopped.size > 0 && kind !== 'set' && this.#stopped.has(partition);
+    return this.#stopped.size > 0 && !kind.overtakes && this.#stopped.has(partition);
   }
 
   /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
@@ -1004,19 +1003,18 @@ export class Scheduler {
     for (const event of queue.events()) if (event.status === 'blocked') this.#counts.move(event, 'unpark');
   }
 
-  /** A `setState` passes events that are stuck, because it may be their repair. */
-  #letSetPass(queue: KeyQueue): void {
+  #letOvertake(queue: KeyQueue): void {
     const { first } = queue;
     if (first === null || first !== queue.cursor || queue.active > 0) return;
     const isStuck = first.status === 'parked' || first.status === 'retrying' || this.#isStopped(first);
-    const isNext = first.kind === 'set' || (isStuck && queue.promoteSet());
+    const isNext = first.kind.overtakes || (isStuck && queue.promoteOvertaker());
     if (isNext && queue.isBlocked) this.#unblock(queue);
   }
 
   /** Makes a queue ready, blocks it or forgets it, as its next event says. Every change of a queue ends here. */
   #reschedule(queue: KeyQueue): void {
     this.shared?.setRunning(this.#active);
-    if (queue.mayHaveSet) this.#letSetPass(queue);
+    if (queue.mayHaveOvertaker) this.#letOvertake(queue);
     const { cursor: next } = queue;
     if (queue.isStoreDeferred) this.index.want(queue);
     this.#fair?.onChanged(queue);

@@ -17,6 +17,7 @@ import type { Delivery } from '../contracts.ts';
 import { taskOfEvent } from '../tasks/task-record.ts';
 import { DueQueue } from './due-queue.ts';
 import { PendingEvent, type StatusCounts } from './pending-event.ts';
+import { WORK_KINDS } from './work-kinds.ts';
 
 /** Dropping old marks only delays timers. */
 const MARKS_MAX = 4096;
@@ -33,9 +34,8 @@ export class PendingTimer extends PendingEvent {
   /** The partition that has that record now. */
   nextPartition: number;
 
-  constructor({ partition, key }: KeyAddress) {
-    super(partition, null);
-    this.kind = 'timer';
+  constructor({ partition, key }: KeyAddress, kind = WORK_KINDS.timer) {
+    super(partition, null, kind);
     this.key = key;
     this.nextPartition = partition;
   }
@@ -172,8 +172,7 @@ export class Timers {
 
   /** Creates an outcome, with the status `new`. */
   addOutcome(delivery: Delivery): PendingTimer {
-    const outcome = new PendingTimer({ partition: delivery.partition, key: delivery.key ?? '' });
-    outcome.kind = 'outcome';
+    const outcome = new PendingTimer({ partition: delivery.partition, key: delivery.key ?? '' }, WORK_KINDS.outcome);
     outcome.delivery = delivery;
     this.#outcomes.set(taskNameOf(delivery), outcome);
     return outcome;
@@ -227,7 +226,7 @@ export class Timers {
   }
 
   onFinished(timer: PendingTimer): void {
-    if (timer.kind === 'outcome') return this.forgetOutcome(timer);
+    if (timer.kind === WORK_KINDS.outcome) return this.forgetOutcome(timer);
     const { key, nextPartition: partition, nextMs } = timer;
     if (this.#byKey.get(key) !== timer) return;
     this.#byKey.delete(key);
@@ -324,7 +323,7 @@ export class Timers {
     if (timer.status === 'overdue') this.#take(timer, this.#of(timer.partition));
     else this.#due.remove(timer);
     this.#counts.move(timer, 'drop');
-    if (timer.kind === 'outcome') this.#unlist(timer);
+    if (timer.kind === WORK_KINDS.outcome) this.#unlist(timer);
     else this.#byKey.delete(timer.key);
   }
 
@@ -334,7 +333,7 @@ export class Timers {
   }
 
   #take(timer: PendingTimer, timers: PartitionTimers): PendingTimer {
-    if (timer.kind === 'outcome') this.#unlist(timer);
+    if (timer.kind === WORK_KINDS.outcome) this.#unlist(timer);
     timers.overdue.remove(timer);
     this.#reschedule(timers);
     return timer;

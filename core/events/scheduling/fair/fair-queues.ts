@@ -85,8 +85,8 @@ export class FairQueues {
   readonly #rotation: Rotation<LaneWork>;
   /** Queues that became ready, and have no lane yet. */
   readonly #arrived = new Fifo<Member>();
-  /** Ready queues that begin with a `setState`. They wait for no tenant. */
-  readonly #sets = new Set<KeyQueue>();
+  /** Ready queues that begin with work that overtakes. They wait for no tenant. */
+  readonly #overtaking = new Set<KeyQueue>();
   /** Queues with waiting events that could leave memory: since the last `shelve`, and since before it. */
   #waiting = new Set<KeyQueue>();
   #longWaiting = new Set<KeyQueue>();
@@ -109,7 +109,7 @@ export class FairQueues {
 
   /** Roughly how many lanes wait for nothing but a slot. */
   get ready(): number {
-    return this.#rotation.listed + this.#arrived.size + this.#sets.size;
+    return this.#rotation.listed + this.#arrived.size + this.#overtaking.size;
   }
 
   /** Queues that are about to leave memory. */
@@ -178,7 +178,7 @@ export class FairQueues {
     member.running = active;
     member.outages = outages;
     queue.isReady = false;
-    if (this.#sets.size > 0) this.#sets.delete(queue);
+    if (this.#overtaking.size > 0) this.#overtaking.delete(queue);
     if (cursor === null) this.#endWait(queue);
     else if (!this.#longWaiting.has(queue)) this.#waiting.add(queue);
   }
@@ -189,7 +189,7 @@ export class FairQueues {
       queue.isReady = false;
       return;
     }
-    if (queue.cursor?.kind === 'set') this.#sets.add(queue);
+    if (queue.cursor?.kind.overtakes) this.#overtaking.add(queue);
     else this.#arrived.push(this.#memberOf(queue));
   }
 
@@ -205,13 +205,13 @@ export class FairQueues {
     if (this.#mustLoad) this.#loadLanes();
     if (this.#wasFull && !this.#host.isFull()) this.#releaseAll();
     for (let member = this.#arrived.peek(); member !== undefined; member = this.#arrived.peek()) {
-      if (member.queue.isReady && member.lane === null && !this.#sets.has(member.queue)) this.#assignLane(member);
+      if (member.queue.isReady && member.lane === null && !this.#overtaking.has(member.queue)) this.#assignLane(member);
       this.#arrived.shift();
     }
-    const [set] = this.#sets;
-    const lane = set === undefined ? this.#rotation.first(now.elapsedMs) : null;
+    const [overtaking] = this.#overtaking;
+    const lane = overtaking === undefined ? this.#rotation.first(now.elapsedMs) : null;
     this.#next = lane === null ? null : this.#nextIn(lane, now);
-    return lane === null ? set : (this.#next ?? 'again');
+    return lane === null ? overtaking : (this.#next ?? 'again');
   }
 
   /** How many events of the queue that is next may start together. */
@@ -266,7 +266,7 @@ export class FairQueues {
     if (stored === undefined && mustRead) queue.mayHaveGap = false;
     if (stored === undefined && queue.cursor === null) return;
     const { priority, stamp } = stored?.stored.rank ?? queue.cursor?.rank ?? NO_RANK;
-    const place = stored === undefined && queue.cursor?.kind === 'outcome' ? stamp - HEAD_START : stamp;
+    const place = stored === undefined && queue.cursor?.kind.hasHeadStart ? stamp - HEAD_START : stamp;
     member.lane = this.#openLane({ tenant, priority }, place);
     member.lane.work.ready.add(place, member);
   }
@@ -342,7 +342,7 @@ export class FairQueues {
     this.#shelveAtMs = elapsedMs + LONG_WAIT_MS;
     for (const queue of queues) {
       const { first, cursor, last, lastStored } = queue;
-      if (readsAhead && last !== lastStored && !hasOnlyOutcomes(queue)) this.#host.store(queue);
+      if (readsAhead && last !== lastStored && !hasOnlyHeadStarts(queue)) this.#host.store(queue);
       if (first === cursor && lastStored !== null && queue !== this.#next) this.unload(queue);
     }
   }
@@ -402,8 +402,8 @@ export class FairQueues {
 }
 
 /** They go first in their lane and hold no credits, so storing them would only delay them. */
-function hasOnlyOutcomes({ cursor, mayHaveGap }: KeyQueue): boolean {
+function hasOnlyHeadStarts({ cursor, mayHaveGap }: KeyQueue): boolean {
   let event = cursor;
-  while (event?.kind === 'outcome') event = event.next;
+  while (event?.kind.hasHeadStart) event = event.next;
   return event === null && !mayHaveGap;
 }

@@ -11,7 +11,7 @@ import type { KeyQueue } from '../key-queue.ts';
 import type { PendingEvent } from '../pending-event.ts';
 
 export function isBehindGap({ stored, kind }: PendingEvent): boolean {
-  return kind !== 'set' && (stored?.as ?? AS_DELAYED) === AS_DELAYED;
+  return !kind.overtakes && (stored?.as ?? AS_DELAYED) === AS_DELAYED;
 }
 
 /** Whether the key's next event may be in the store. */
@@ -29,7 +29,7 @@ export function withGap(held: readonly PendingEvent[], gap: readonly PendingEven
 export function unloadableOf({ cursor }: KeyQueue): PendingEvent[] {
   const events: PendingEvent[] = [];
   for (let event = cursor; event !== null; event = event.next) {
-    if (event.kind === 'set' || (isUntouched(event) && isBehindGap(event))) continue;
+    if (event.kind.overtakes || (isUntouched(event) && isBehindGap(event))) continue;
     if (isUntouched(event) && event.stored?.rank !== undefined && !event.isStoring) events.push(event);
     else events.length = 0;
   }

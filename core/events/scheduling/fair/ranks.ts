@@ -39,7 +39,7 @@ export class Ranks {
   }
 
   #priorityOf({ kind, delivery: { key, event } }: PendingEvent): number {
-    const priority = priorityIn(kind === 'timer' ? this.#backlog.timerPriorityOf(key ?? '') : event.priority);
+    const priority = priorityIn(kind.followsRecord ? this.#backlog.timerPriorityOf(key ?? '') : event.priority);
     if (priority !== null || this.#hasWarned) return priority ?? DEFAULT_PRIORITY;
     this.#hasWarned = true;
     this.#fairness.warn(

@@ -28,7 +28,6 @@ import {
   keyRecordText,
   parseKeyRecord,
   timerDelivery,
-  timerIn,
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
@@ -160,7 +159,7 @@ export class Executor implements RunSource, CommitListener {
       if (next === null) return null;
       const { key } = next.delivery;
       this.#record = keys === null || key === null ? null : keys.latest(key);
-      if (next.kind !== 'event' && this.#isObsolete(next)) {
+      if (!next.kind.isPublished && this.#isObsolete(next)) {
         this.#drop(this.#scheduler.takeRun(1, this.#now), 'obsolete');
         continue;
       }
@@ -181,7 +180,7 @@ export class Executor implements RunSource, CommitListener {
       }
       // A reload may have removed `onFailure`.
       if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
-      const ended = next.kind === 'outcome' ? this.#ended : null;
+      const ended = next.kind.taskOf ? this.#ended : null;
       if (gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.out, this.#now.elapsedMs) === false)
         return null;
       const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
@@ -192,7 +191,7 @@ export class Executor implements RunSource, CommitListener {
 
   take(max: number): Run {
     const events = this.#noteStart(this.#takeRun(max, []));
-    return { events, record: this.#record, ended: events[0]?.kind === 'outcome' ? this.#ended : null };
+    return { events, record: this.#record, ended: events[0]?.kind.taskOf ? this.#ended : null };
   }
 
   /** Runs of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
@@ -249,14 +248,14 @@ export class Executor implements RunSource, CommitListener {
     this.#options.gate?.onEventStarted(last, this.activeMs);
     if (this.#starting === null) return events;
     for (const event of events) {
-      if (!this.#announced.has(event) && event.kind !== 'set') this.#starting.push(event.delivery.event);
+      if (!this.#announced.has(event) && event.kind.callsHandler) this.#starting.push(event.delivery.event);
       this.#announced.add(event);
     }
     return events;
   }
 
   #isObsolete(work: PendingEvent): boolean {
-    if (work.kind !== 'outcome') return work instanceof PendingTimer && !this.#findTimer(work);
+    if (work.kind.taskOf === null) return work instanceof PendingTimer && !this.#findTimer(work);
     this.#ended = this.#options.tasks?.find(work) ?? null;
     if (this.#ended === null) this.#scheduler.timers.forgetOutcome(work);
     return this.#ended === null;
@@ -364,7 +363,7 @@ export class Executor implements RunSource, CommitListener {
 
   /** @param onSettled  for the result of an operator's tick, which has no events */
   commitResult({ events, result, record, batch }: DoneOutcome, onSettled?: Commit['onSettled']): void {
-    if (events[0]?.kind === 'set' && result.replies?.[0]?.error !== undefined)
+    if (events[0]?.kind.isRetried === false && result.replies?.[0]?.error !== undefined)
       return this.#drop(events, 'rejected', result);
     const { unit, order } = this.#options.runner;
     // A batch is committed before its keys continue.
@@ -386,7 +385,7 @@ export class Executor implements RunSource, CommitListener {
     for (const commit of commits) {
       this.#count(commit);
       for (const event of commit.events) {
-        if (commit.type === 'handled' && event.kind !== 'set') handled.push(event.delivery);
+        if (commit.type === 'handled' && event.kind.callsHandler) handled.push(event.delivery);
         this.#scheduler.finish(event);
       }
     }
@@ -453,8 +452,7 @@ export class Executor implements RunSource, CommitListener {
         this.#scheduler.putBack(event);
         continue;
       }
-      if (event.kind === 'set') {
-        // Its caller gets the error, and decides what to do.
+      if (!event.kind.isRetried) {
         this.#drop([event], 'rejected', refusal(event.delivery, 'failed', failure.message));
         continue;
       }
@@ -594,7 +592,7 @@ export class Executor implements RunSource, CommitListener {
   /** The key's record once the timer that is given up is gone. */
   #withoutTimer(firing: PendingEvent, how: 'gone' | 'dead'): string | null | undefined {
     const { keys } = this.#options;
-    const timer = firing.kind === 'timer' ? timerIn(firing.delivery.event) : null;
+    const timer = firing.kind.timerOf?.(firing.delivery.event) ?? null;
     if (timer === null || keys === null) return undefined;
     return keyRecordText(withoutTimer(parseKeyRecord(keys.latest(addressOf([firing]).key)), timer, how));
   }

@@ -94,8 +94,8 @@ export class TimelineWriter implements CommitPart {
 
 function outcomeOf(commit: Commit, { kind }: PendingEvent): Ended['outcome'] | null {
   if (commit.type === 'given-up') return commit.givenUp.fate;
-  if (commit.type !== 'dropped') return kind === 'set' ? 'set' : 'handled';
-  return kind === 'event' && (commit.reason === 'expired' || commit.reason === 'cancelled') ? commit.reason : null;
+  if (commit.type !== 'dropped') return kind.doneAs;
+  return kind.isPublished && (commit.reason === 'expired' || commit.reason === 'cancelled') ? commit.reason : null;
 }
 
 function clockName(partition: number): string {

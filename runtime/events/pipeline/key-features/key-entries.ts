@@ -8,7 +8,7 @@ import type { EntryChanges } from '../../../../core/events/entries/entries.ts';
 import { type StateView, shownState, storedChange, viewedKey } from '../../../../core/events/entries/state-view.ts';
 import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
-import { noteOfChange, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
+import { type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
 import type { WorkAccount } from '../../../../core/kit/memory-budget.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
@@ -56,11 +56,11 @@ export class KeyEntries implements CommitPart {
   countOf({ result: { entries }, events }: Commit): number {
     // A key that has changed its partition needs a tombstone for each.
     const count = entries === undefined ? 0 : 2 * (entries.texts?.size ?? 1) + Math.floor(entries.bytes / RECORD_BYTES);
-    return count + Number(events[0]?.kind === 'set');
+    return count + (events[0]?.kind.noteOf ? 1 : 0);
   }
 
   addRecords({ result: { entries }, events }: Commit, draft: Draft): void {
-    const name = events[0]?.kind === 'set' ? noteOfChange(events[0].delivery) : undefined;
+    const name = events[0]?.kind.noteOf?.(events[0].delivery);
     if (name === undefined && entries === undefined) return;
     const { key, partition } = addressOf(events);
     if (name !== undefined) draft.add({ type: 'note', partition, name, text: null, expiresMs: 0 });

@@ -22,7 +22,6 @@ import {
 } from '../../../../../core/events/scheduling/crash-loop.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
-import { timerIn } from '../../../../../core/events/state/key-record.ts';
 import type { PartitionOffsets } from '../../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../../shared/seams.ts';
@@ -310,7 +309,7 @@ function failureOf({ count }: Crashes): Failure {
 }
 
 function isLeftover({ kind, stored, delivery }: PendingEvent, { atMs, end }: Leftovers): boolean {
-  const dueMs = kind === 'timer' ? timerIn(delivery.event)?.atMs : stored?.dueMs;
+  const dueMs = kind.timerOf?.(delivery.event)?.atMs ?? stored?.dueMs;
   return delivery.offset < end && (dueMs ?? 0) <= atMs;
 }
 

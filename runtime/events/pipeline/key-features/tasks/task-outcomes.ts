@@ -195,7 +195,7 @@ function endedOf({ id, name, key, attempt, data, isUncertain }: StoredTask, end:
 }
 
 function takenBy({ type, events: [first] }: Commit): ReturnType<typeof taskOfEvent> {
-  return first?.kind === 'outcome' && type !== 'dropped' ? taskOfEvent(first.delivery.event) : null;
+  return type === 'dropped' ? null : (first?.kind.taskOf?.(first.delivery.event) ?? null);
 }
 
 function charsOf({ end }: EndedTask): number {
