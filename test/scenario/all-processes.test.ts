@@ -25,8 +25,9 @@ const directory = makeTemporaryDirectory('all-processes');
 const log = (): void => {};
 const running = new Set<string>();
 let [server, a, b]: [Runtime, App, App] = unchecked([]);
+let brokers = '';
 
-function appOf(name: string, brokers: string): App {
+function appOf(name: string): App {
   const chat = defineHandler({
     name: 'chat',
     state: true,
@@ -91,7 +92,8 @@ t.before(async () => {
   const [kafkaPort = 0] = await findFreePorts(1);
   const ensemble = { dataDir: join(directory.path, 'cluster'), clientPort: 0, replicas: 1, kafkaPort };
   server = await start({ config: { ensemble }, log });
-  [a, b] = [appOf('a', `127.0.0.1:${kafkaPort}`), appOf('b', `127.0.0.1:${kafkaPort}`)];
+  brokers = `127.0.0.1:${kafkaPort}`;
+  [a, b] = [appOf('a'), appOf('b')];
   await Promise.all([a.start(), b.start()]);
   await untilShared();
 });
@@ -100,6 +102,25 @@ t.after(async () => {
   await Promise.all([a?.stop(), b?.stop()]);
   await server?.close();
   directory.remove();
+});
+
+t('a process without a partition warns, in its log and on the page', async () => {
+  const lines: string[] = [];
+  const config = {
+    ensemble: { connect: `${server.connectString}/spare` },
+    propagator: { use: 'kafka', options: { brokers, partitions: 1 } },
+    pipelines: [{ name: 'narrow', topic: 'narrow', handler: () => undefined }],
+  };
+  const appIn = (folder: string): App =>
+    defineApp({ config, cwd: join(directory.path, folder), log: (level, text) => void lines.push(`${level} ${text}`) });
+  const [first, second] = [appIn('first'), appIn('second')];
+  try {
+    await Promise.all([first.start(), second.start()]);
+    await eventually(() => lines.some((line) => /^warn .*has no partition of topic narrow/.test(line)), PATIENCE);
+    await eventually(async () => JSON.stringify(await api(first, 'dashboard')).includes('has no partition'), PATIENCE);
+  } finally {
+    await Promise.all([first.stop(), second.stop()]);
+  }
 });
 
 t('each shows the running tasks of both, and an erase ends them and leaves the keys in no store or znode', async () => {

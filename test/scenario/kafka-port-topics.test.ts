@@ -84,6 +84,15 @@ t(
   },
 );
 
+t('min.insync.replicas above the one copy logs a warning, and rejects no write', async () => {
+  const { client } = await begin();
+  const configs = [{ name: 'min.insync.replicas', value: '2' }];
+  const topics = [{ name: 'safe', numPartitions: 1, replicationFactor: 3, configs }];
+  await client.ask(apis.createTopics, 5, { topics, timeoutMs: 30_000 });
+  assert.match(lines.join(), 'topic safe has min.insync.replicas=2');
+  assert.is(await write(client, 'safe'), KafkaErrorCode.none);
+});
+
 t('a pipeline changes only the settings of its topic that it names', async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'threadkeeper-test-'));
   opened.push({ close: () => rm(dataDir, { recursive: true, force: true }) });

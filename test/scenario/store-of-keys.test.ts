@@ -274,6 +274,13 @@ t('an erase also clears the store that a second process has left', async () => {
   assert.equal([filesWith(stores, 'key-7'), await app.stateOf('notes', 'key-8')], [[], ['old']]);
 });
 
+t('an erase with an empty list of pipelines leaves their state alone', async () => {
+  const app = await restart('no-pipelines');
+  await sendAll(app, 'in', 'old');
+  const { topics } = await app.erase('key-7', { pipelines: [], topics: ['in'] });
+  assert.equal([topics, await app.stateOf('notes', 'key-7')], [[{ topic: 'in', records: 1 }], ['old']]);
+});
+
 t("an erase refuses a removed pipeline's state topic, but not a topic with a similar name", async () => {
   await sendAll(await restart('removed', { topic: 'door.state' }), 'door.state', 'old');
   const app = await restart('removed', { pipeline: 'other' });
