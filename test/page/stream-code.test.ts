@@ -26,8 +26,10 @@ const chat = defineWorkflow({
     await step('answer', async ({ write, attempt }) => {
       write(attempt === 1 ? 'Coffee' : 'Tea');
       await once(model, 'next');
-      if (attempt === 1) throw new Error('the model hung up');
-      write(' is ready.');
+      if (attempt > 1) return write(' is ready.');
+      write(' is');
+      await once(model, 'next');
+      throw new Error('the model hung up');
     });
     await step('save', () => {});
     await step('sign', ({ write }) => write(' Ada'));
@@ -40,13 +42,13 @@ async function followAnswer(source: 'key' | 'run'): Promise<void> {
     propagator: 'log',
     pipelines: [{ name: 'chat', topic: 'chat', handler: chat }],
   });
-  const proxy = { isUp: true, refused: 0 };
+  const proxy = { isUp: true, refused: 0, losesId: false };
   const server = createServer(({ url = '', headers }, response) => {
     if (!url.startsWith('/answers'))
       return void response.setHeader('content-type', 'text/html').end(`<p id="answer"></p><script>${CODE}</script>`);
     if (!proxy.isUp) return void response.writeHead(502).end(String(++proxy.refused));
     const request = new Request(`http://127.0.0.1${url}`, {
-      headers: { 'last-event-id': String(headers['last-event-id'] ?? '') },
+      headers: { 'last-event-id': proxy.losesId ? 'lost' : String(headers['last-event-id'] ?? '') },
     });
     const sent =
       source === 'run'
@@ -63,6 +65,12 @@ async function followAnswer(source: 'key' | 'run'): Promise<void> {
     const shows = (text: string) => page.getByText(text, { exact: true }).waitFor();
     const ended = runtime.request('chat', { type: 'start', partitionkey: 'ada' }, { timeoutMs: 120_000 });
     await shows('Hello. Coffee');
+    // As after a restore, the server does not know the reader's last chunk, and starts over.
+    proxy.losesId = true;
+    await Promise.all([page.waitForResponse(/answers/), server.closeAllConnections()]);
+    proxy.losesId = false;
+    model.emit('next');
+    await shows('Hello. Coffee is');
     model.emit('next');
     await shows('Hello. Tea');
     proxy.isUp = false;
@@ -85,8 +93,9 @@ async function followAnswer(source: 'key' | 'run'): Promise<void> {
 }
 
 for (const source of ['key', 'run'] as const)
-  t(`the answer in a ${source}'s stream survives a retry, later steps, and a proxy that responds with 502`, () =>
-    followAnswer(source),
+  t(
+    `the answer in a ${source}'s stream survives a lost position, a retry, later steps, and a proxy that responds with 502`,
+    () => followAnswer(source),
   );
 
 t.run();
