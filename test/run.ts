@@ -96,6 +96,10 @@ function summarize({ file, output, problems }: FileResult): string {
   const lines = output.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('··'));
   const first = lines.findIndex((line) => /^ *(FAIL|PROBLEM) /.test(line));
   const shown = first < 0 ? lines.slice(-SUMMARY_LINES) : lines.slice(first, first + SUMMARY_LINES);
+  // A test that runs another test runner quotes all of its output, and the cause comes late.
+  const inner = lines.findIndex((line) => /^ *(not ok|✖ failing tests)/.test(line));
+  if (first >= 0 && inner > first)
+    shown.push(...lines.slice(Math.max(inner, first + SUMMARY_LINES), inner + SUMMARY_LINES));
   return [
     `\nFAILED: ${file.name}; to repeat it: ${file.node ?? 'node'} dist/test/run.js ${file.name}`,
     quote([...shown, ...problems].join('\n')),

@@ -37,6 +37,8 @@ interface Fault {
   prepare?(): unknown;
   /** Runs in the middle of the round's answers. */
   strike?(): unknown;
+  /** It may lose an answer whose reader has ended. The model then gives another one, which only a reload shows. */
+  readonly losesAnswers?: true;
 }
 
 const deploy: Fault = { prepare: () => service.start(), strike: () => service.end('SIGTERM') };
@@ -54,6 +56,7 @@ const FAULTS: Record<string, Fault> = {
   kill: { strike: () => service.end('SIGKILL').then(() => service.start()) },
   'kill beside a second process': { ...deploy, strike: () => service.end('SIGKILL') },
   'lost disk': {
+    losesAnswers: true,
     // A restore loses the last second, so only what the backup has counts as finished.
     async prepare() {
       const nowMs = Date.now();
@@ -62,12 +65,8 @@ const FAULTS: Record<string, Fault> = {
     async strike() {
       await service.end('SIGKILL');
       rmSync(data, { recursive: true });
-      // A reader whose last id is lost gets only the steps that still run, so the model waits for the readers.
-      const { open, opened } = gate();
-      model.pace = () => opened;
       await service.start();
       await until(() => [...readers].every(({ readyState }) => readyState !== EventSource.CONNECTING));
-      open();
     },
   },
   'status 429': {
@@ -125,7 +124,7 @@ function follow(tenant: string, path: string) {
   return seen;
 }
 
-async function playRound(id: string, { prepare, strike }: Fault): Promise<Turn[]> {
+async function playRound(id: string, { prepare, strike, losesAnswers }: Fault): Promise<Turn[]> {
   await prepare?.();
   const turns = CHATS.map(({ tenant, chat }) => ({
     tenant,
@@ -143,7 +142,10 @@ async function playRound(id: string, { prepare, strike }: Fault): Promise<Turn[]
   await askAll();
   if (strike) {
     await until(() => held?.seen.text);
+    const ended = () => turns.filter(({ seen }) => seen.isDone);
+    if (losesAnswers) await until(() => ended().length);
     await strike();
+    if (losesAnswers) for (const turn of ended()) turn.seen = follow(turn.tenant, `/chats/${turn.chat}/${id}/stream`);
     await askAll();
   }
   open();
