@@ -3,9 +3,7 @@
  * Continue a sum by passing the previous one. Results are signed 32-bit numbers; `>>> 0` makes them unsigned.
  */
 
-const POLYNOMIAL = 0xedb88320;
-// TABLES[256 * k + b]: what byte b does to the sum once k more bytes have followed it.
-const TABLES = makeTables();
+const TABLES = crcTables(0xedb88320);
 
 /** Below this, the call of a native function costs more than it saves. */
 const NATIVE_FROM_BYTES = 256;
@@ -21,8 +19,12 @@ export function useNativeCrc32(sum: NativeCrc32 | undefined): void {
 export function crc32(bytes: Uint8Array, start: number, end: number, previous: number): number {
   if (end - start >= NATIVE_FROM_BYTES && native !== undefined)
     return native(bytes.subarray(start, end), previous >>> 0) | 0;
-  const t = TABLES;
-  let crc = ~previous;
+  return ~crcOf(TABLES, bytes, start, end, ~previous);
+}
+
+/** Continues a sum with the tables `t`. It inverts neither `before` nor the result. */
+export function crcOf(t: Int32Array, bytes: Uint8Array, start: number, end: number, before: number): number {
+  let crc = before;
   let at = start;
   for (; at + 8 <= end; at += 8) {
     const low =
@@ -42,14 +44,15 @@ export function crc32(bytes: Uint8Array, start: number, end: number, previous: n
       (t[bytes[at + 7] as number] as number);
   }
   for (; at < end; at++) crc = (crc >>> 8) ^ (t[(crc ^ (bytes[at] as number)) & 0xff] as number);
-  return ~crc;
+  return crc;
 }
 
-function makeTables(): Int32Array {
+/** At `256 * k + b`: what byte b does to the sum once k more bytes have followed it. */
+export function crcTables(polynomial: number): Int32Array {
   const tables = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc & 1) === 1 ? (crc >>> 1) ^ POLYNOMIAL : crc >>> 1;
+    for (let bit = 0; bit < 8; bit++) crc = (crc & 1) === 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
     tables[byte] = crc;
   }
   for (let at = 256; at < tables.length; at++) {
