@@ -1,4 +1,4 @@
-/** A handler that adds up what each guest has to pay, in a znode for each guest. Run by `08-poison-events.ts`. */
+/** A handler that adds up what each guest has to pay, in a znode for each guest. Run by `05-poison-events.ts`. */
 
 import { defineHandler } from 'threadkeeper/plugin';
 

@@ -1,4 +1,4 @@
-/** A handler that greets the subject of each event in a znode. Run by `04-own-handler.ts`. */
+/** A handler that greets the subject of each event in a znode. Run by `07-reload.ts`. */
 
 import { defineHandler, fields, text } from 'threadkeeper/plugin';
 

@@ -71,10 +71,10 @@ t(
   async () => {
     const cwd = join(project, 'guide');
     mkdirSync(cwd);
-    for (const page of ['docs/getting-started.md', 'docs/typescript.md']) {
-      for (const [name, content] of readPage(page).files) writeFileSync(join(cwd, name), content);
-    }
-    await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
+    const save = (page: string, until?: string) => {
+      for (const [name, content] of readPage(page, until).files) writeFileSync(join(cwd, name), content);
+    };
+    save('docs/getting-started.md', '## Add a job and a workflow');
     const nodeArgs = ['--import', 'tsx'];
     assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
 
@@ -86,8 +86,11 @@ t(
     } finally {
       await program.kill9();
     }
+    save('docs/getting-started.md');
+    save('docs/typescript.md');
+    await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
     const { stdout, stderr } = await runThreadkeeper([], { cwd, nodeArgs, main: 'checkout.ts' });
-    assert.is(stdout, 'sent the parcel for order-1\n', stderr);
+    assert.is(stdout, 'mailed ada\nshipped a parcel of tea\n', stderr);
   },
 );
 

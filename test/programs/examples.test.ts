@@ -11,11 +11,10 @@ const TIMEOUT_MS = 120_000;
 
 const examples = suite('examples');
 
-const programs = readdirSync(EXAMPLES).filter((name) => /^\d\d-.*\.js$/.test(name));
-
-examples('there are some, numbered in reading order', () => {
-  assert.ok(programs.length >= 3, programs.join(', '));
-});
+// From the sources, because the build leaves the output of a renamed file behind.
+const programs = readdirSync(resolve(import.meta.dirname, '../../../examples'))
+  .filter((name) => /^\d\d-.*\.ts$/.test(name))
+  .map((name) => name.replace(/\.ts$/, '.js'));
 
 const IN_TURN = resolve(import.meta.dirname, '../support/programs-in-turn.js');
 /** What each program that ended by itself has printed, and what came after the last of them. */
@@ -37,6 +36,13 @@ for (const [index, program] of programs.entries()) {
     assert.ok((printed[index] ?? '').trim().length > 0, 'nothing was printed');
   });
 }
+
+examples('the first three show a handler, a job and a workflow', () => {
+  const [handler = '', job = '', workflow = ''] = printed;
+  assert.equal(handler.trim().split('\n').sort(), ['ada left 2 in the cart', 'bob left 1 in the cart']);
+  assert.is(job.trim(), 'mailed ada in attempt 2');
+  assert.match(workflow.trim(), /^charged for tea\nshipped tea\ncharged for cups\nrefunded cups\n.*not approved$/);
+});
 
 /** As they stand in the sources: nothing compiles them for the user either. */
 const TESTING = resolve(import.meta.dirname, '../../../examples/testing');

@@ -39,7 +39,7 @@ function blocksOf({ text }: Page, language: RegExp): readonly Block[] {
 for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
   // Modules, tests and programs with an rc file are files of a project: see below, and install/shop.test.ts.
-  const saved = path === 'docs/getting-started.md' ? [...page.files.values()] : [];
+  const saved = ['README.md', 'docs/getting-started.md'].includes(path) ? [...page.files.values()] : [];
   const own = programs.filter(
     ({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code),
   );
@@ -80,12 +80,13 @@ for (const { path, page } of pages) {
   }
 }
 
-t('README.md: its handler, rc file and program print the reminder', async () => {
+t('README.md: its handler, job and workflow print what its comments say', async () => {
   const project = makePageProject(readPage('README.md'));
   const program = new ThreadkeeperProcess([], { cwd: project.path, main: 'main.mjs' });
   try {
-    await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
-    assert.is(program.stdout, 'ada left tea and cups\n', program.stderr);
+    const lines = () => program.stdout.split('\n').slice(0, -1).sort();
+    await eventually(() => lines().length >= 3 || program.stderr.includes('Error'));
+    assert.equal(lines(), ['ada left tea and cups', 'mailed bob', 'shipped a parcel of cake'], program.stderr);
   } finally {
     await program.kill9();
     project.remove();

@@ -17,8 +17,11 @@ export interface Page {
   readonly files: ReadonlyMap<string, string>;
 }
 
-export function readPage(path: string): Page {
-  const text = readFileSync(join(ROOT, path), 'utf8');
+/** @param until  a heading at which to stop, for a page that replaces a file later */
+export function readPage(path: string, until?: string): Page {
+  const whole = readFileSync(join(ROOT, path), 'utf8');
+  if (until !== undefined && !whole.includes(until)) throw new Error(`${path} has no heading "${until}"`);
+  const text = until === undefined ? whole : whole.slice(0, whole.indexOf(until));
   return { text, files: new Map([...text.matchAll(FILE)].map(([, name = '', content = '']) => [name, content])) };
 }
 

@@ -24,7 +24,7 @@ const good = [
   'plugins/handlers/log.ts ../../core/hooks/index.ts',
   'plugins/handlers/log.ts threadkeeper/plugin',
   'plugins/handlers/aggregate/index.ts ./totals.ts',
-  'examples/01-hello-znode.ts threadkeeper/client',
+  'examples/01-handler.ts threadkeeper/client',
   'test/unit/core/kit/zxid.test.ts ../../../../core/kit/zxid.ts',
 ];
 
@@ -59,8 +59,8 @@ const bad = [
   'plugins/handlers/log.ts ../../core/kit/zxid.ts',
   'plugins/handlers/log.ts ./znode-aggregate.ts',
   'plugins/handlers/log.ts threadkeeper',
-  'examples/01-hello-znode.ts ../runtime/app/index.ts',
-  'examples/01-hello-znode.ts threadkeeper/core/zxid.js',
+  'examples/01-handler.ts ../runtime/app/index.ts',
+  'examples/01-handler.ts threadkeeper/core/zxid.js',
 ];
 
 function problemOf(line: string): string | undefined {

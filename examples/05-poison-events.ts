@@ -3,7 +3,7 @@
  *
  * Ada's second order has no price, so it waits, and her third order behind it. Bob's orders are handled. Once the price is known, the
  * key is released and everything is handled in order.
- * Run it: node dist/examples/08-poison-events.js
+ * Run it: node dist/examples/05-poison-events.js
  */
 
 import { filter, firstValueFrom, map } from 'rxjs';

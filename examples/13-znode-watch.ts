@@ -2,7 +2,7 @@
  * The tree as a source of events: every change below /stock becomes an event, including changes between two runs.
  *
  * The watch remembers its last commit and continues after it, so no change is missed or repeated.
- * Run it: node dist/examples/11-znode-watch.js
+ * Run it: node dist/examples/13-znode-watch.js
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -3,7 +3,7 @@
  *
  * The state of the windows is in a change log beside the topic. The minute that was open when the program ended is closed by the next
  * run, with the readings of both runs, each counted once.
- * Run it: node dist/examples/10-windowed-stream.js
+ * Run it: node dist/examples/06-windowed-stream.js
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';

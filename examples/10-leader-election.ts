@@ -1,7 +1,7 @@
 /**
  * Three workers elect a leader. When the leader's session ends without warning, the next one takes over.
  *
- * Run it: node dist/examples/05-leader-election.js [host:port]
+ * Run it: node dist/examples/10-leader-election.js [host:port]
  * Without an address it starts an ensemble in memory.
  */
 

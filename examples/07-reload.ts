@@ -3,7 +3,7 @@
  *
  * Orders keep flowing, because their pipeline does not change. Guests wait in their topic while the greeter is replaced; each is
  * greeted exactly once.
- * Run it: node dist/examples/12-reload.js
+ * Run it: node dist/examples/07-reload.js
  */
 
 import { start } from 'threadkeeper';

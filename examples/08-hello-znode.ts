@@ -1,7 +1,7 @@
 /**
  * First steps with a client: create, read, watch and change a znode. It is ephemeral, so it disappears with its session.
  *
- * Run it: node dist/examples/01-hello-znode.js [host:port]
+ * Run it: node dist/examples/08-hello-znode.js [host:port]
  * Without an address it starts an ensemble in memory; with one, it uses that server of Threadkeeper or Apache ZooKeeper.
  */
 

@@ -1,7 +1,7 @@
 /**
  * Who changed this, when, and what was it before? The ensemble's own log answers.
  *
- * Run it: node dist/examples/07-time-travel.js
+ * Run it: node dist/examples/12-time-travel.js
  */
 
 import { startTestEnsemble } from 'threadkeeper/testing';

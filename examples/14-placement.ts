@@ -1,7 +1,7 @@
 /**
  * Which replica serves which partition, and what moves when a replica leaves and returns: the hash ring compared with modulo.
  *
- * Run it: node dist/examples/09-placement.js
+ * Run it: node dist/examples/14-placement.js
  */
 
 import { partitionOfKey, planOwners } from 'threadkeeper/plugin';

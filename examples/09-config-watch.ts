@@ -1,7 +1,7 @@
 /**
  * A setting that lives in a znode: one part of a program watches it, another changes it.
  *
- * Run it: node dist/examples/02-config-watch.js
+ * Run it: node dist/examples/09-config-watch.js
  */
 
 import { lastValueFrom, takeWhile, tap } from 'rxjs';

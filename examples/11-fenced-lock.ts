@@ -2,7 +2,7 @@
  * The holder of a lock has lost it without noticing, and still writes. With the lock's token in the transaction the write is refused;
  * without it, it would overwrite what the next holder wrote.
  *
- * Run it: node dist/examples/06-fenced-lock.js
+ * Run it: node dist/examples/11-fenced-lock.js
  */
 
 import { type Hold, InterProcessMutex } from 'threadkeeper/client';

@@ -1,7 +1,7 @@
 /**
- * A pipeline from an interval to a znode, seen from both ends: E = G(t), P = T(E), H = P(E).
+ * A pipeline of built-in plugins: a generator emits ticks, a topic carries them, and a handler sums them in a znode.
  *
- * Run it: node dist/examples/03-event-pipeline.js
+ * Run it: node dist/examples/04-event-pipeline.js
  */
 
 import { filter, firstValueFrom, map } from 'rxjs';
