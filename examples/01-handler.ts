@@ -25,7 +25,9 @@ const carts = defineHandler({
 const app = defineApp({ handlers: [carts], config: { ensemble: { inMemory: true }, topics: { reminders: {} } } });
 
 const reminders$ = app.events('reminders').pipe(take(2));
-const printed = reminders$.forEach(({ data }) => console.log(data));
+const printed = reminders$.forEach(({ data }) => {
+  console.log(data);
+});
 
 await app.publish('carts', [
   { type: 'added', partitionkey: 'ada' },

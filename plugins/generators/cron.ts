@@ -4,16 +4,13 @@
  *     { "use": "cron", "options": { "schedule": "0 3 * * *", "timezone": "Europe/Berlin" } }
  *
  * An event carries its scheduled time, even if it is emitted late. Runs that are missed while the process is down, the pipeline is paused
- * or the topic is full are skipped, unless you set `catchUp`: `1` emits the latest missed run, and `100` the latest hundred, oldest first.
- * `catchUp` needs an ensemble that stores its data on disk.
+ * or the topic is full are skipped, unless you set `catchUp`, which needs an ensemble on disk.
  *
- * If several processes share the pipeline, one of them runs the schedule. If it dies, another takes over and emits the events that were due
- * in the meantime. A process that dies right after an event can cause a duplicate. An event's id is its time, so `dedupeMs` or `dedupe` can
- * drop it.
+ * If several processes share the pipeline, one of them runs the schedule. If it dies, another emits the missed events, and may repeat the
+ * last one. An event's id is its time, so `dedupeMs` can drop the duplicate.
  *
  * The generator notices a change of the system clock within a minute. If the clock moves forward, it fires once for all the skipped runs.
- * If the clock moves back, a run repeats only after the schedule's usual interval since the last event, so a schedule still fires once per
- * minute, or once per day.
+ * If the clock moves back, a run repeats only after the schedule's usual interval.
  */
 
 import { Cron } from 'croner';
@@ -43,17 +40,17 @@ const options = fields({
   schedule: checked(text(), scheduleFault),
   /** IANA name of a time zone. */
   timezone: timeZone(),
-  /** Type of the events. */
+  /** Event type. */
   type: text('cron'),
-  /** Key of the events, which a handler with state needs. By default, they have no key. */
+  /** Key of the events, which a handler with state needs. */
   key: optional(text()),
   /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. */
   keyPerTick: flag(false),
   /** The data of each event. */
   data: json(),
-  /** Maximum number of missed runs to emit, counted back from the latest. */
+  /** How many of the latest missed runs to emit, oldest first. */
   catchUp: number({ min: 0, max: 10_000, whole: true, otherwise: 0 }),
-  /** Stop after this many events; with `catchUp`, the count includes earlier runs of the process. By default, never stop. */
+  /** Stop after this many events; with `catchUp`, the count includes earlier runs of the process. */
   count: optional(number({ min: 1, whole: true })),
 });
 

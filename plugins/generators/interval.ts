@@ -3,11 +3,11 @@
  *
  *     { "use": "interval", "options": { "everyMs": 1000 } }
  *
- * An event's data is `{ "tick": n }`, counted from 1. Ticks are skipped while the topic is full. That leaves a gap in `tick`, and the first
- * gap is logged. Changing the system clock changes the events' times, but not the interval.
+ * An event's data is `{ "tick": n }`, counted from 1. Ticks are skipped while the topic is full, and the first gap is logged. Changing
+ * the system clock changes the events' times, but not the interval.
  *
- * An interval of 10 seconds or more continues through restarts, if the ensemble stores its data on disk. If ticks were due in the
- * meantime, the latest one fires at once. `tick` and `count` begin again with each start.
+ * An interval of 10 seconds or more continues through restarts if the ensemble is on disk: the latest missed tick fires at once. `tick`
+ * and `count` begin again with each start.
  */
 
 import { defineGenerator, fields, flag, number, optional, text } from 'threadkeeper/plugin';
@@ -18,13 +18,13 @@ const DURABLE_MS_MIN = 10_000;
 const options = fields({
   /** Milliseconds between events. */
   everyMs: number({ min: 1, max: 2 ** 31 - 1 }),
-  /** Type of the events. */
+  /** Event type. */
   type: text('tick'),
-  /** Key of the events, which a handler with state needs. By default, they have no key. */
+  /** Key of the events, which a handler with state needs. */
   key: optional(text()),
   /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. */
   keyPerTick: flag(false),
-  /** Stop after this many events. By default, never stop. */
+  /** Stop after this many events. */
   count: optional(number({ min: 1, whole: true })),
 });
 

@@ -18,7 +18,7 @@ const TICK_MS = 20;
 const options = fields({
   /** A different seed produces different events. */
   seed: number({ min: 0, max: 2 ** 32 - 1, whole: true, otherwise: 1 }),
-  /** Stop after this many events, including those of earlier runs. By default, never stop. */
+  /** Stop after this many events, including those of earlier runs. */
   count: optional(number({ min: 1, max: 2 ** 31 - 1, whole: true })),
   /** Events per second. By default, as fast as the topic accepts them. */
   perSecond: optional(number({ min: 0.001 })),
@@ -26,7 +26,7 @@ const options = fields({
   keys: number({ min: 1, max: 1_000_000, whole: true, otherwise: 16 }),
   /** Approximate size of the data as JSON, in bytes. */
   bytes: number({ min: 0, max: 1_000_000, whole: true, otherwise: 100 }),
-  /** Type of the events. */
+  /** Event type. */
   type: text('load'),
 });
 

@@ -4,10 +4,9 @@
  *     { "use": "file", "options": { "file": "./archive/orders.ndjson", "part": "data" } }
  *
  * A batch is on disk before it counts as handled. Delivery is at least once: after a crash, the last batch may be written again with the
- * same ids, and one line may be incomplete. Rotated files are named `<file>.1`, `<file>.2` …, where 1 is the newest. Other programs may
- * rotate the file too: if it is moved, removed or truncated, the next batch starts a new one. Only one thread may write to a file, so to
- * use more threads, give each pipeline its own file. While the disk is full, events wait without using up attempts. The file can also be a
- * named pipe or a device.
+ * same ids, and one line may be incomplete. Rotated files are named `<file>.1`, `<file>.2` …, where 1 is the newest. If another program
+ * moves, removes or truncates the file, the next batch starts a new one. Only one thread may write to a file. While the disk is full,
+ * events wait without using up attempts. The file can also be a named pipe or a device.
  */
 
 import { type FileHandle, mkdir, open, rename, rm, stat } from 'node:fs/promises';
@@ -32,7 +31,7 @@ const options = fields({
   part: optional(text()),
   /** Size at which the file is rotated. */
   bytesMax: number({ min: 1, whole: true, otherwise: 64 * 1024 * 1024 }),
-  /** Age in milliseconds at which the file is rotated. By default, it is rotated only by size. */
+  /** Age at which the file is rotated. */
   ageMsMax: optional(number({ min: 1, whole: true })),
   /** Number of rotated files to keep. */
   keep: number({ min: 0, max: 10_000, whole: true, otherwise: 10 }),

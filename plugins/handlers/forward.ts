@@ -21,11 +21,11 @@ import {
 const options = fields({
   /** The target topic. */
   topic: text(),
-  /** New type. By default, the type is unchanged. */
+  /** New type. */
   type: optional(text()),
-  /** Part of the event to use as the key. By default, the key is unchanged. */
+  /** Part of the event to use as the key. */
   key: optional(text()),
-  /** Part of the event to use as the data. By default, the data is unchanged. */
+  /** Part of the event to use as the data. */
   data: optional(text()),
 });
 

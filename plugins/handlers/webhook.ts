@@ -7,13 +7,13 @@
  * |---|---|
  * | 2xx | the event is handled |
  * | 503, a failed connection | the receiver is unavailable: the event waits without using up attempts, for up to `retry.unavailableMs` |
- * | 408, 425, 429, other 5xx, a timeout | the event is retried according to the pipeline's `retry` |
+ * | 408, 425, 429, other 5xx, a timeout | the event is retried |
  * | 410 | the event and all later ones become dead letters; nothing more is sent |
  * | any other | the event becomes a dead letter |
  *
- * Retries respect the response's `retry-after`. After `breakerFailures` consecutive failures, a circuit breaker opens: nothing is sent for
- * `breakerMs`, and then one request is let through. Events wait in the meantime without using up attempts. Delivery is at least once: if a
- * response is lost, the event is sent again with the same `source` and `id`. An event's trace context is sent in the `traceparent` and
+ * Retries respect the response's `retry-after`. After `breakerFailures` consecutive failures, a circuit breaker opens: nothing is sent
+ * for `breakerMs`, and then one request is let through. Events wait without using up attempts. Delivery is at least once: if a response
+ * is lost, the event is sent again with the same `source` and `id`. An event's trace context is sent in the `traceparent` and
  * `tracestate` headers.
  */
 
@@ -42,11 +42,11 @@ const options = fields({
   mode: oneOf(['binary', 'structured'], 'binary'),
   /** Additional headers. They override the event's headers of the same name. */
   headers: checked(record(text()), headersFault),
-  /** Timeout for each event, in milliseconds. The handler's own `timeoutMs` must be longer. */
+  /** Timeout for each event. The handler's own `timeoutMs` must be longer. */
   timeoutMs: number({ min: 1, max: 2 ** 31 - 1, whole: true, otherwise: 10_000 }),
   /** Consecutive failures that open the circuit breaker. 0: no circuit breaker. */
   breakerFailures: number({ min: 0, max: 1_000_000, whole: true, otherwise: 5 }),
-  /** How long the circuit breaker stays open, in milliseconds. */
+  /** How long the circuit breaker stays open. */
   breakerMs: number({ min: 1, max: 2 ** 31 - 1, whole: true, otherwise: 10_000 }),
 });
 

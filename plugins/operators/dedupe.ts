@@ -3,9 +3,8 @@
  *
  *     { "use": "dedupe", "options": { "by": ["data.order"], "withinMs": 600000 } }
  *
- * Duplicates must have the same key, so that they are in the same partition. If a part in `by` is absent, `null` or empty, the event is
- * never a duplicate, and the log warns once. An event whose time is far behind or ahead of the others is remembered from the
- * time it arrives.
+ * Duplicates must have the same key, to share a partition. If a part in `by` is absent, `null` or empty, the event is never a duplicate,
+ * and the log warns once. An event whose time is far behind or ahead of the others is remembered from the time it arrives.
  */
 
 import {
@@ -28,9 +27,9 @@ import {
 const options = fields({
   /** Parts of the event that identify a duplicate. An empty list means `source` and `id`. */
   by: list(text()),
-  /** How long an event is remembered, in milliseconds of event time. */
+  /** How long an event is remembered, in event time. */
   withinMs: number({ min: 1, otherwise: 3_600_000 }),
-  /** Maximum number of events to remember per partition. The oldest are forgotten first. */
+  /** Maximum events to remember per partition. The oldest are forgotten first. */
   keysMax: number({ min: 1, max: 500_000, whole: true, otherwise: 100_000 }),
 });
 

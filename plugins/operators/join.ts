@@ -52,17 +52,17 @@ const options = fields({
   right: condition(),
   /** Part of the event to join on. */
   by: text('partitionkey'),
-  /** Maximum time between the two events, in milliseconds of event time. */
+  /** Maximum time between the two events, in event time. */
   withinMs: number(ms),
-  /** How late an event may arrive and still be matched, in milliseconds. */
+  /** How late an event may arrive and still be matched. */
   outOfOrderMs: number({ ...ms, otherwise: 0 }),
   /** The side whose unmatched events are emitted, as in an outer join. */
   unmatched: oneOf(['none', 'left', 'right', 'both'], 'none'),
   /** Maximum number of waiting events per key and side. Any further event fails. */
   perKeyMax: number({ min: 1, max: 100_000, whole: true, otherwise: 1000 }),
-  /** After this many milliseconds without events, event time follows the system clock. By default, it never does. */
+  /** After this long without events, event time follows the system clock. */
   idleMs: optional(number({ ...ms, min: 1 })),
-  /** How far an event may be ahead of the system clock, in milliseconds. */
+  /** How far an event may be ahead of the system clock. */
   aheadMs: number({ ...ms, max: 1e15, otherwise: DEFAULT_AHEAD_MS }),
   /** Topic for discarded events. By default, they are only counted. */
   discarded: optional(text()),

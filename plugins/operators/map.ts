@@ -35,10 +35,7 @@ const options = fields({
   subject: optional(text()),
   /** Part of the event to use as the key. */
   key: optional(text()),
-  /**
-   * The new data. Each field names the part to copy, or is `{ "value": … }` for a constant. Absent parts are left out. By default, the data
-   * is unchanged.
-   */
+  /** The new data. Each field names the part to copy, or is `{ "value": … }` for a constant. Absent parts are left out. */
   data: optional(record(origin)),
 });
 

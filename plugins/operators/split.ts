@@ -3,8 +3,7 @@
  *
  *     { "use": "split", "options": { "part": "data.items", "type": "item" } }
  *
- * Each new event's id is the original id, followed by `#` and the element's number, starting at 1. An event without the list passes through
- * unchanged, and an empty list produces no events.
+ * The new ids are `<id>#1`, `<id>#2` and so on. An event without the list passes through unchanged, and an empty list produces no events.
  */
 
 import { defineOperator, type EventInit, fields, keyAt, optional, partOf, text } from 'threadkeeper/plugin';

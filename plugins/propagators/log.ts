@@ -3,7 +3,8 @@
  *
  *     { "use": "log", "options": { "partitions": 8, "retentionMs": 604800000, "compression": "gzip" } }
  *
- * If you omit a topic option, an existing topic keeps its current value. [Topics](topics.md) explains partitions and retention.
+ * Defaults apply to new topics. If you omit a topic option, an existing topic keeps its value. [Topics](topics.md) explains partitions
+ * and retention.
  */
 
 import {
@@ -27,29 +28,29 @@ function setting<Value>(field: Field<Value>): Field<Value | undefined> {
 }
 
 const options = fields({
-  /** Number of partitions: 1 for a new topic. To add more to an existing topic, first run `threadkeeper events grow`. */
+  /** Number of partitions (default 1). To add more, first run `threadkeeper events grow`. */
   partitions: setting(number({ ...count, max: TOPIC_PARTITIONS_MAX })),
-  /** How partitions are assigned to replicas: by a hash `ring` (the default for a new topic), or by partition `modulo` replicas. */
+  /** How partitions are assigned to replicas: by a hash `ring` (default), or by partition `modulo` replicas. */
   placement: setting(oneOf(['ring', 'modulo'])),
-  /** Sync to disk before acknowledging (the default for a new topic). If false, a machine crash may lose acknowledged events. */
+  /** Sync to disk before acknowledging (default). If false, a machine crash may lose acknowledged events. */
   fsync: setting(flag()),
-  /** Delete events older than this many milliseconds. `null`: no limit (the default for a new topic). */
+  /** Delete events older than this. `null`: no limit (default). */
   retentionMs: setting(optional(number(count))),
-  /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit (the default for a new topic). */
+  /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit (default). */
   retentionBytes: setting(optional(number(count))),
-  /** Delete events of this age in milliseconds once every consumer group has handled them. `null`: keep them (the default for a new topic, except a job's). */
+  /** Delete events of this age once every consumer group has handled them. `null`: keep them (default, except for a job's topic). */
   keepHandledMs: setting(optional(number(count))),
-  /** `delete` old events (the default for a new topic), `compact` to the last event of each key, or `both`. */
+  /** `delete` old events (default), `compact` to the last event of each key, or `both`. */
   cleanup: setting(oneOf(['delete', 'compact', 'both'])),
-  /** Compression of the segment files: `none` for a new topic. */
+  /** Compression of the segment files, by default `none`. */
   compression: setting(oneOf(['none', 'gzip', 'snappy'])),
-  /** Start a new segment file at this size in bytes: 64 MiB for a new topic. Retention deletes whole files. */
+  /** Start a new segment file at this size (default 64 MiB). Retention deletes whole files. */
   segmentBytes: setting(number({ ...count, min: 4096 })),
-  /** Start a new segment file at this age in milliseconds: 7 days for a new topic. */
+  /** Start a new segment file at this age (default 7 days). */
   segmentMs: setting(number(count)),
-  /** Drop duplicates: events whose `source` and `id` were seen within this many milliseconds. 0: off (the default for a new topic). */
+  /** Drop duplicates: events whose `source` and `id` were seen within this many milliseconds. 0: off (default). */
   dedupeMs: setting(number({ min: 0, whole: true })),
-  /** Maximum number of ids that each partition remembers for `dedupeMs`: 100,000 for a new topic. */
+  /** Maximum number of ids that each partition remembers for `dedupeMs` (default 100,000). */
   dedupeCount: setting(number({ ...count, max: 1_000_000 })),
   /** Where a new consumer group starts. */
   from: oneOf(['start', 'end'], 'start'),

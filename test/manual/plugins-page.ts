@@ -10,6 +10,7 @@ import { HookTable, type StepKind } from '../../core/hooks/plugin-hooks.ts';
 import type { Field, Fields } from '../../core/kit/fields.ts';
 import type { StandardSchema } from '../../core/kit/standard-schema.ts';
 import { builtInNames, builtInUrl } from '../../runtime/events/pipeline/base/plugins/built-in.ts';
+import { withValues } from './values.ts';
 
 export interface BuiltIn {
   readonly kind: StepKind;
@@ -25,19 +26,18 @@ export interface BuiltIn {
 
 const KINDS: readonly (readonly [StepKind, string])[] = [
   ['generator', 'Generators produce events.'],
-  ['propagator', 'Propagators carry the events of a topic. [Topics](topics.md) explains how to choose.'],
-  [
-    'operator',
-    'Operators transform events between a topic and a handler or another topic. [Operators](operators.md) shows how.',
-  ],
+  ['propagator', 'Propagators carry the events of [topics](topics.md).'],
+  ['operator', '[Operators](operators.md) transform events.'],
   ['handler', 'Handlers process events.'],
 ];
 
 const INTRODUCTION = `# Built-in plugins
 
-Every built-in generator, propagator, operator and handler. Each name leads to its options. In a [pipeline](pipelines.md), choose one with \`use\` and configure it with \`options\`. You can omit any option that is not required. To write your own, see
-[writing a plugin](writing-plugins.md).
+In a [pipeline](pipelines.md), choose a plugin with \`use\` and configure it with \`options\`. You can also [write your own](writing-plugins.md).
 `;
+
+const LEGEND =
+  'An option is a string unless its default or its values, in parentheses, show otherwise. Plain ranges are integers, and names with `Ms` are in milliseconds.';
 
 const CONDITIONS = `## Parts and conditions
 
@@ -68,14 +68,11 @@ export function pluginsPages(plugins: readonly BuiltIn[]): ReadonlyMap<string, s
   const overviews = KINDS.map(([kind, text]) => {
     const file = `built-in-${kind}s.md`;
     const ofKind = plugins.filter((plugin) => plugin.kind === kind);
-    const title = `# Built-in ${kind}s\n\n${text} [Built-in plugins](built-in-plugins.md) has an overview.\n`;
-    pages.set(file, [title, ...ofKind.map(pluginSection)]);
-    const rows = ofKind.map(({ name, summary }) => `| [\`${name}\`](${file}#${name}-${kind}) | ${summary} |`);
-    return [`## ${kind[0]?.toUpperCase()}${kind.slice(1)}s\n`, '| name | description |', '|---|---|', ...rows, ''].join(
-      '\n',
-    );
+    const title = `# Built-in ${kind}s\n\n${text}\n\n${LEGEND}\n`;
+    pages.set(file, [title, ...ofKind.map((plugin, index) => pluginSection(plugin, ofKind.slice(0, index)))]);
+    return `- **${kind}s:** ${ofKind.map(({ name }) => `[\`${name}\`](${file}#${name}-${kind})`).join(', ')}`;
   });
-  pages.set('built-in-plugins.md', [INTRODUCTION, ...overviews, CONDITIONS]);
+  pages.set('built-in-plugins.md', [INTRODUCTION, ...overviews, '', CONDITIONS]);
   const textOf = (parts: readonly string[]) => parts.join('\n').replace(/\n{3,}/g, '\n\n');
   return new Map([...pages].map(([file, parts]) => [file, `${textOf(parts).trimEnd()}\n`]));
 }
@@ -141,14 +138,31 @@ function languageOf(code: string): string {
   return /^(\/\/|import )/.test(code) ? 'js' : 'sh';
 }
 
-function pluginSection({ kind, name, summary, text, options, meanings }: BuiltIn): string {
+/** Several options that an earlier plugin of the page also has become a link to that plugin. */
+function pluginSection(plugin: BuiltIn, earlier: readonly BuiltIn[]): string {
+  const { kind, name, summary, text } = plugin;
+  const rows = optionRows(plugin);
+  const sharedWith = (other: BuiltIn) =>
+    [...optionRows(other)].filter(([option, row]) => rows.get(option) === row).map(([option]) => option);
+  const similar = earlier.find((other) => sharedWith(other).length > 1);
+  const shared = similar === undefined ? [] : sharedWith(similar);
+  const own = [...rows].filter(([option]) => !shared.includes(option)).map(([, row]) => row);
+  const parts = [`## \`${name}\` ${kind}`, summary, text];
+  if (own.length > 0) parts.push(['| option | default | meaning |', '|---|---|---|', ...own].join('\n'));
+  if (similar !== undefined) {
+    parts.push(`Options shared with [\`${similar.name}\`](#${similar.name}-${kind}): \`${shared.join('`, `')}\`.`);
+  }
+  return `${parts.join('\n\n')}\n`;
+}
+
+function optionRows({ name, options, meanings }: BuiltIn): ReadonlyMap<string, string> {
   const rows = Object.entries(options.shape).map(([option, field]) => {
     const meaning = meanings.get(option);
     if (meaning === undefined) throw new Error(`option ${option} of ${name} needs a comment that says what it is for`);
-    return `| \`${option}\` | ${defaultText(option, field)} | ${valueText(field)} | ${meaning} |`;
+    const standard = defaultText(option, field);
+    return [option, `| \`${option}\` | ${standard} | ${withValues(meaning, valueText(field), standard)} |`] as const;
   });
-  const table = ['| option | default | value | meaning |', '|---|---|---|---|', ...rows];
-  return [`## \`${name}\` ${kind}`, '', summary, '', text, '', ...table, ''].join('\n');
+  return new Map(rows);
 }
 
 function valueText({ expected }: Field<unknown>): string {
@@ -161,7 +175,8 @@ function valueText({ expected }: Field<unknown>): string {
     .replace(/, each element (an? )?/, ' of ')
     .replace(/list of (string|object|integer)\b/, 'list of $1s')
     .replace(/one of (.+)$/, (_, choices: string) => `\`${choices.split(', ').join('`, `')}\``)
-    .replace(/^an? /, '');
+    .replace(/^an? /, '')
+    .replace(/^integer, /, '');
 }
 
 function defaultText(name: string, { otherwise }: Field<unknown>): string {

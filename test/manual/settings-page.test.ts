@@ -25,11 +25,8 @@ page('docs/settings.md and its JSON Schema say what the descriptions say', async
   );
 });
 
-page('every setting has a meaning', () => {
-  const bare = read('docs/settings.md')
-    .split('\n')
-    .filter((line) => /^\| `[^|]*\|[^|]*\|[^|]*\| *\|/.test(line));
-  assert.equal(bare, []);
+page('a setting without a meaning is refused', () => {
+  assert.throws(() => settingsPage(new Map()), /needs a comment/);
 });
 
 const validate = new Ajv({ strictTypes: false }).compile(JSON.parse(read('docs/settings.schema.json')));

@@ -12,14 +12,13 @@ import { STORAGE_SETTINGS } from '../../runtime/ensemble/storage/storage-setting
 import * as pipeline from '../../runtime/events/pipeline/base/config/pipeline-config.ts';
 import { TOPIC_SCHEMA_SETTINGS } from '../../runtime/events/pipeline/base/schemas/schema-settings.ts';
 import type { Meanings } from './meanings.ts';
+import { withValues } from './values.ts';
 
 const HEAD = `# Settings
 
-Every setting of a [configuration file](configuration.md), with its default. \`npm run manual\` generates this page from the descriptions in the code.
+Every setting of a [configuration file](configuration.md). A setting is a string unless its default or its values, in parentheses, show otherwise. A name includes its unit: \`tickTimeMs\` is in milliseconds.
 
-A name ends with its unit: \`tickTimeMs\` is in milliseconds, \`preAllocKiB\` in KiB.
-
-Your editor shows these descriptions in a JSON or YAML file that refers to the schema. \`threadkeeper init\` adds that line:
+For help in your editor, add this line, as \`threadkeeper init\` does:
 
 \`\`\`json
 { "$schema": "./node_modules/threadkeeper/docs/settings.schema.json" }
@@ -52,7 +51,7 @@ const ENSEMBLE: readonly Group[] = [
   { title: 'Logs and monitoring', settings: ADMIN_SETTINGS },
   {
     title: 'Web page',
-    about: 'The settings of `ui`. `{}` turns on the page with its defaults:',
+    about: 'The settings of `ui`. `{}` turns it on:',
     settings: UI_SETTINGS,
   },
 ];
@@ -64,7 +63,7 @@ const PIPELINES: readonly Group[] = [
   {
     title: 'Steps',
     about:
-      '`generator`, `propagator` and each of the `operators`. A step without options can be just its `use`, and so can a handler: `"log"` stands for `{ "use": "log" }`. For the options of built-in steps, see [built-in plugins](built-in-plugins.md).',
+      '`generator`, `propagator` and each of the `operators`. Here and in `handler`, `"log"` is short for `{ "use": "log" }`. See [built-in plugins](built-in-plugins.md).',
     settings: pipeline.STEP_SETTINGS,
   },
   {
@@ -92,8 +91,7 @@ export function settingsPage(meanings: Meanings): string {
     [`## ${title}\n\n${about}\n`, ...groups.map((group) => groupText(group, meanings))].join('\n');
   const aboutEnsemble =
     'The `ensemble` section. Each setting is also an environment variable: `clientPort` is `THREADKEEPER_CLIENT_PORT`. The last column gives its name in a `zoo.cfg`.';
-  const aboutPipelines =
-    'The `topics`, `pipelines` and `schemas` sections. [Pipelines](pipelines.md) explains how the parts work together.';
+  const aboutPipelines = '[Pipelines](pipelines.md) explains how the parts work together.';
   return [
     HEAD,
     `## Sections\n\n${table(SECTIONS, meanings)}`,
@@ -109,15 +107,16 @@ function groupText({ title, about, settings }: Group, meanings: Meanings): strin
 function table(settings: Fields, meanings: Meanings): string {
   const fields = Object.entries(settings);
   const hasZoo = fields.some(([, field]) => zooName(field) !== '');
-  const line = (cells: readonly string[]): string => `| ${(hasZoo ? cells : cells.slice(0, 4)).join(' | ')} |`;
+  const line = (cells: readonly string[]): string => `| ${(hasZoo ? cells : cells.slice(0, 3)).join(' | ')} |`;
   return [
-    line(['setting', 'default', 'values', 'meaning', '`zoo.cfg`']),
-    line(['---', '---', '---', '---', '---']),
+    line(['setting', 'default', 'meaning', '`zoo.cfg`']),
+    `|${'---|'.repeat(hasZoo ? 4 : 3)}`,
     ...fields.map(([name, field]) => {
       // Where a default follows from other settings, the comment ends with it.
       const [, meaning = '', derived = ''] = /^(.*?)(?: ?Default: (.*)\.)?$/s.exec(meanings.get(field) ?? '') ?? [];
+      if (meaning === '') throw new Error(`the setting ${name} needs a comment that says what it is for`);
       const standard = defaultOf(name, field) || derived;
-      return line([`\`${name}\``, standard, valuesOf(name, field), meaning, zooName(field)]);
+      return line([`\`${name}\``, standard, withValues(meaning, valuesOf(name, field), standard), zooName(field)]);
     }),
     '',
   ].join('\n');
@@ -180,7 +179,7 @@ function valuesOf(name: string, field: Field<unknown>): string {
       return 'true or false';
     case 'integer':
     case 'number':
-      return rangeOf(schema, /Ms|KiB|MiB|Bytes|Ticks|Hours/.exec(name)?.[0]);
+      return rangeOf(schema);
     case 'string':
       return field.isPath === true ? 'path' : 'string';
     case 'array':
@@ -196,6 +195,9 @@ function valuesOf(name: string, field: Field<unknown>): string {
 /** Where what is in a setting has a table of its own. */
 const TABLES: Readonly<Record<string, string>> = {
   ensemble: 'ensemble',
+  backup: 'continuous-backup',
+  ui: 'web-page',
+  timeline: 'the-timeline',
   servers: 'individual-servers',
   pipelines: 'pipelines',
   topics: 'a-topic',
@@ -212,23 +214,16 @@ const TABLES: Readonly<Record<string, string>> = {
   perTenant: 'rate-limits',
 };
 
-const UNITS: Readonly<Record<string, string>> = { Ms: 'ms', Bytes: 'bytes', Ticks: 'ticks', Hours: 'hours' };
-
-function rangeOf({ minimum, maximum }: JsonSchema, unit = ''): string {
+function rangeOf({ minimum, maximum }: JsonSchema): string {
+  if (typeof minimum !== 'number') return 'number';
   const most = typeof maximum === 'number' ? bound(maximum) : null;
-  const range =
-    typeof minimum !== 'number'
-      ? 'number'
-      : most === null
-        ? `${bound(minimum)} or more`
-        : `${bound(minimum)} to ${most}`;
-  return `${range} ${UNITS[unit] ?? unit}`.trim();
+  return most === null ? `${bound(minimum)} or more` : `${bound(minimum)} to ${most}`;
 }
 
 /** Null for one that nobody reaches. */
 function bound(value: number): string | null {
   if (value >= Number.MAX_SAFE_INTEGER) return null;
-  return value === 2 ** 31 - 1 ? '2³¹ − 1' : value.toLocaleString('en-US', { maximumFractionDigits: 6 });
+  return value.toLocaleString('en-US', { maximumFractionDigits: 6 });
 }
 
 function without(settings: Fields, others: Fields): Fields {

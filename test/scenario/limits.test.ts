@@ -95,6 +95,16 @@ limits('who waited longer than throttledOpWaitMs is refused with -127, in turn; 
   assert.is(first?.take(), '#1 create 1:4 /a\n#2 create 1:6 /c');
 });
 
+limits('by default, no request is refused for its wait or counts as large', () => {
+  const { world, release } = slow({ requestThrottleLimit: 1, largeRequestMaxBytes: 1 });
+  const [first, second] = clientsOf(world, 2);
+  create(world, first, '/a');
+  second?.send({ op: 'create', path: '/b', data: LARGE });
+  world.advance(400);
+  release();
+  assert.is(second?.take(), '#1 create 1:4 /b');
+});
+
 limits('requests that wait for their turn are carried out once each when the leader changes', () => {
   const world = new World({ voters: 3, limits: { requestThrottleLimit: 2 } });
   const { leader, follower } = world;

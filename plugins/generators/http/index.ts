@@ -5,10 +5,9 @@
  *
  *     curl -d '{"celsius":21.5}' -H 'content-type: application/json' http://127.0.0.1:8080/readings
  *
- * [Events over HTTP](http.md) lists the content types, and shows webhooks and replies. A CloudEvent sent as `application/json` becomes the
- * data of a new event. JSON is decoded with the charset in its content type, or else as UTF-8 or UTF-16. Bodies may be gzipped. The
- * CloudEvents validation handshake (OPTIONS) is supported. The `traceparent` and `tracestate` headers are copied to events that do not have
- * these attributes.
+ * [Events over HTTP](http.md) is the guide. A CloudEvent sent as `application/json` becomes the data of a new event. JSON is decoded with
+ * the charset in its content type, or else as UTF-8 or UTF-16. Bodies may be gzipped. The CloudEvents validation handshake (OPTIONS) is
+ * supported. The `traceparent` and `tracestate` headers are copied to events that lack them.
  *
  * | status | meaning |
  * |---|---|
@@ -21,10 +20,10 @@
  * | 413 | the body is larger than `bodyBytesMax` |
  * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping. Retry after `retry-after` |
  *
- * A client that gets no response will retry, so give your events their own ids and let the topic drop duplicates (`dedupeMs`).
+ * Clients retry, so give your events ids, and set the topic's `dedupeMs`.
  *
- * The generator is listening by the time `start` prints `ready`. If its port is in use, everything else still runs: `status` and `/readyz`
- * report the generator as failing, and it retries at least every 5 seconds.
+ * It listens before `start` prints `ready`. If its port is in use, `status` and `/readyz` report that, and it retries at least every 5
+ * seconds.
  */
 
 import { once } from 'node:events';
@@ -61,7 +60,7 @@ const options = fields({
   host: text('127.0.0.1'),
   /** Path of the URL. */
   path: checked(text('/'), (path) => (path.startsWith('/') ? null : 'a path that begins with /')),
-  /** Type of the events that are created from plain data. */
+  /** Event type for plain data. */
   type: text('http'),
   /** Require the header `authorization: Bearer <token>`. By default, anyone can send events. */
   token: optional(text()),
@@ -69,7 +68,7 @@ const options = fields({
   signature: optional(signatureRules()),
   /** Request headers to copy to the events. `X-GitHub-Event` becomes the attribute `xgithubevent`. */
   headers: headerNames(),
-  /** Part of the event to use as its key, such as `data.customer`. Events with the same key go to the same partition, in order. */
+  /** Part of the event to use as its key, such as `data.customer`. */
   key: optional(text()),
   /** Part to use as the id of events that have none, such as `data.id` or `xgithubdelivery`. */
   id: optional(text()),
@@ -77,9 +76,9 @@ const options = fields({
   reply: flag(false),
   /** The pipeline that replies, if this one has no handler and several others handle the topic. */
   replyFrom: optional(text()),
-  /** How long to wait for the reply, in milliseconds. After that, the response is 504. */
+  /** How long to wait for the reply before responding with 504. */
   replyTimeoutMs: number({ min: 1, max: 3_600_000, whole: true, otherwise: 30_000 }),
-  /** Maximum body size in bytes, after decompression. */
+  /** Maximum body size, after decompression. */
   bodyBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
   /** Maximum number of requests that wait while the topic is full. */
   waitingMax: number({ min: 1, max: 1_000_000, whole: true, otherwise: 1024 }),
@@ -88,7 +87,10 @@ const options = fields({
    * again.
    */
   bufferBytesMax: number({ min: 1, max: 2 ** 32, whole: true, otherwise: 32 * 1024 * 1024 }),
-  /** How long an idle connection stays open, in milliseconds. 0: one request per connection. Behind a load balancer, it must exceed the balancer's idle timeout. */
+  /**
+   * How long an idle connection stays open. 0: one request per connection. Behind a load balancer, it must exceed the balancer's idle
+   * timeout.
+   */
   keepAliveMs: number({ min: 0, max: 3_600_000, whole: true, otherwise: 5000 }),
 });
 

@@ -3,13 +3,11 @@
  *
  *     { "use": "file-tail", "options": { "path": "/var/log/nginx", "match": "access", "format": "text" } }
  *
- * It follows logs through all common kinds of rotation: renaming with numbers or dates, `copytruncate`, and compression. Each line is
- * emitted once, even across restarts: lines that were unread at a rotation are read from the rotated file. Compressed files (`.gz`, `.zst`
- * …) are ignored. If a file or directory is missing or cannot be opened, the generator waits for it, and `status` and `/readyz` report
- * that.
+ * It follows logs that are rotated by renaming, `copytruncate` or compression, and emits each line once, even across restarts. It ignores
+ * compressed files. If it cannot open a file or directory, it waits, and `status` and `/readyz` report that.
  *
- * A line ends with a line feed. A lone carriage return does not end a line, because progress bars write those. A line that is not valid in
- * the expected encoding becomes a dead letter with its raw bytes. Some cases are impossible to detect or recover from:
+ * Only a line feed ends a line, because progress bars write lone carriage returns. A line in the wrong encoding becomes a dead letter
+ * with its raw bytes. These cases have limits:
  *
  * | situation | result |
  * |---|---|
@@ -49,7 +47,7 @@ const options = fields({
   match: optional(checked(text(), patternFault)),
   /** Where to start reading files that already exist on the first run. */
   from: oneOf(['start', 'end'], 'end'),
-  /** Polling interval in milliseconds, for changes that the operating system does not report. */
+  /** Polling interval, for changes that the operating system does not report. */
   pollMs: number({ min: 10, max: 3_600_000, whole: true, otherwise: 1000 }),
   ...LINE_FIELDS,
 });

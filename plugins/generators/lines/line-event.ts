@@ -24,13 +24,13 @@ import type { Line, UndecodedLine } from './line-splitter.ts';
 export const LINE_FIELDS = {
   /** How to read a line: as data (`text` or `json`), or as a complete event in JSON (`cloudevents`). */
   format: oneOf(['text', 'json', 'cloudevents'], 'text'),
-  /** Type of the events; ignored for `cloudevents`. */
+  /** Event type; ignored for `cloudevents`. */
   type: text('line'),
   /** Part of the event to use as its key, such as `data.user`. */
   key: optional(text()),
   /** The encoding, if it is neither UTF-8 nor UTF-16, such as `windows-1252`. */
   encoding: optional(textEncoding()),
-  /** Maximum line length in bytes. Longer lines are skipped and logged. */
+  /** Maximum line length. Longer lines are skipped and logged. */
   lineBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
 };
 

@@ -5,11 +5,10 @@
  *
  *     journalctl -f -o json | threadkeeper start my-config.json
  *
- * A line ends with a line feed. A lone carriage return does not end a line, because progress bars write those. A line that is not valid in
- * the expected encoding becomes a dead letter with its raw bytes.
+ * It splits and decodes lines as `file-tail` does.
  *
- * The generator stops at the end of the input. Only one pipeline per process can use it. It has no checkpoint: lines that were read but not
- * yet published when the process exits are lost.
+ * The generator stops at the end of the input. Only one pipeline per process can use it. Lines that are read but not yet published are
+ * lost at an exit.
  */
 
 import { stdin } from 'node:process';

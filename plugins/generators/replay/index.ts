@@ -3,7 +3,7 @@
  *
  *     { "use": "replay", "options": { "file": "./earthquakes.ndjson", "type": "earthquake", "speed": 3600 } }
  *
- * It reads CSV and similar exports from spreadsheets, databases and programs, a JSON array of objects, or JSON lines:
+ * It reads CSV, a JSON array of objects, or JSON lines:
  *
  * | element | how it is read |
  * |---|---|
@@ -14,14 +14,13 @@
  * | 64-bit ids | strings with all their digits, in JSON too |
  * | encoding | UTF-8 and UTF-16 |
  *
- * If a file is ambiguous, the generator rejects it or logs a warning, and you can resolve the ambiguity with an option.
+ * If a file is ambiguous, the generator rejects it or logs a warning. Set `dates`, `yearsFrom` or `decimal` then.
  *
- * Each event has its row's time, so aggregates by event time match those of the original events. Rows that are due while the topic is full
- * are emitted later, never skipped. After a restart, the replay starts again from the first row.
+ * Each event has its row's time. Rows that are due while the topic is full are emitted later, never skipped. After a restart, the replay
+ * starts over.
  *
- * The whole file is loaded into memory, so a file above 256 MiB is rejected. An `id` or `key` that matches no column is an error, and so is
- * a row without a valid time; the error gives its line number. If the file is missing, the generator waits for it. Create it by renaming a
- * complete file.
+ * The whole file is loaded into memory, so a file above 256 MiB is rejected. An `id` or `key` that matches no column is an error, and so
+ * is a row without a valid time. If the file is missing, the generator waits for it. Create it by renaming a complete file.
  */
 
 import { existsSync } from 'node:fs';
@@ -52,7 +51,7 @@ const LONG_WAIT_MS = 600_000;
 const options = fields({
   /** Path of the file, relative to the configuration file. */
   file: text(),
-  /** Type of the events. */
+  /** Event type. */
   type: text(),
   /** Column with the time, or in JSON a nested field such as `source.ts_ms`. A list combines columns: `["day", "clock"]`, or `["year", "month", "day", "hour"]`. */
   time: { ...textOrList(), otherwise: { value: ['time'] } },

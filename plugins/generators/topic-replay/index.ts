@@ -3,11 +3,10 @@
  *
  *     { "use": "topic-replay", "options": { "topic": "orders", "from": { "time": "2024-05-01T10:00:00Z" }, "speed": "max" } }
  *
- * Events keep their keys, times and data, and get the attribute `replayof`: `<topic>/<partition>/<offset>`. Each partition keeps its order,
- * and partitions are merged by time. If the topic does not exist yet, the generator waits for it. The end of the replay is fixed on the
- * first run. After a restart, the replay resumes after the last event that reached the pipeline's topic, and a completed replay stops
- * immediately. Events that retention deletes in the meantime, or that cannot be read, are skipped and logged. An expired event is still
- * expired when it is replayed.
+ * Events keep their keys, times and data, and get the attribute `replayof`: `<topic>/<partition>/<offset>`. Each partition keeps its
+ * order, and partitions are merged by time. If the topic does not exist yet, the generator waits for it. After a restart, the replay
+ * resumes where it stopped. Events that retention deletes in the meantime, or that cannot be read, are skipped and logged. Expired events
+ * stay expired.
  */
 
 import {

@@ -12,12 +12,10 @@
  * | `znode.listed` | `path`, `zxid`, `count`: the listing is complete, and znodes that it did not include do not exist |
  * | `znode.gap` | `path`, `since`, `oldest`: the commits in between are lost, and a listing follows |
  *
- * After a restart, it resumes right after the last event in the topic, and reports the changes that were made in the meantime. The replicas
- * keep a limited history of commits (`commitHistoryCount`, `commitHistoryKiB`). After a restart of the ensemble, that history starts at the
- * last snapshot. Anything older is reported as a `znode.gap`.
+ * After a restart, it reports the changes that it missed, or a `znode.gap` if the replicas have forgotten them. `commitHistoryCount` and
+ * `commitHistoryKiB` limit their history, and a restart of the ensemble cuts it at the last snapshot.
  *
- * Data that is not valid text or JSON, whichever you asked for, is reported in `base64`. For data above `dataBytesMax`, only the size is
- * reported, as `omittedBytes`. `/zookeeper` and `/threadkeeper` are reserved and cannot be watched.
+ * Data that cannot be decoded is reported in `base64`. `/zookeeper` and `/threadkeeper` are reserved and cannot be watched.
  */
 
 import {
@@ -47,7 +45,7 @@ const options = fields({
   from: oneOf(['now', 'listing'], 'now'),
   /** How to decode the znode's data. */
   data: oneOf(['text', 'json', 'base64', 'none'], 'text'),
-  /** Maximum size of the data in bytes. Larger data is omitted. */
+  /** Larger data is replaced by its size, in `omittedBytes`. */
   dataBytesMax: number({ min: 0, max: DATA_BYTES_MAX, whole: true, otherwise: DATA_BYTES_MAX }),
   /** Keep events in order per `znode`, or keep `all` events in order by giving them one key. */
   order: oneOf(['znode', 'all'], 'znode'),

@@ -12,7 +12,7 @@
  *       }
  *     }
  *
- * You provide the driver: `driver` is a module whose default export opens your database.
+ * `driver` is a module whose default export opens your database.
  *
  *     // my-sqlite.mjs
  *     import Database from 'better-sqlite3';
@@ -57,7 +57,7 @@
  *     };
  *
  * While the database is unavailable, even at startup, events wait without using up attempts, and the handler calls your function again to
- * reconnect. A statement that the database rejects is retried according to the pipeline's `retry`.
+ * reconnect. A statement that the database rejects is retried.
  *
  * Without `handled`, an event is written at least once. With it, exactly once: the handler records each event in that table, in the same
  * transaction, and skips events that it finds there. If the table exists, the handler needs only SELECT, INSERT and DELETE on it.
@@ -70,7 +70,6 @@
  * | a handler emits an event again, after a restore or a seek | skipped, among the same 100,000. So is an unchanged event that is forwarded to a `log` topic again after a restore |
  * | you restore a backup | new events are written. Rows of events that the restore has lost stay in your table |
  * | you go back to a plain copy of the data directory | delete the pipeline's rows from the table first, or new events at old offsets are skipped |
- * | an earlier release filled the table | its rows apply to the first durable topic that delivers an event. If you replace the topic before that, delete them |
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
@@ -104,7 +103,7 @@ const options = fields({
   statement: text(),
   /** Parts of the event, such as `data.total`. Objects become JSON, booleans become 0 or 1, and absent parts become null. */
   params: list(text()),
-  /** Name of the table that records handled events. It is created if it does not exist. */
+  /** The table that records handled events. It is created if necessary. */
   handled: optional(
     checked(text(), (table) => (PLAIN_NAME.test(table) ? null : 'a table name of letters, digits and _')),
   ),

@@ -11,13 +11,6 @@
  * UTC. If late events update a window, it is emitted again with `revision` 1, 2 … in its data. All events of a group must be in the same
  * partition. Events without the `by` part form a group with the empty key.
  *
- * | option | example |
- * |---|---|
- * | `tumbling` | `{ "sizeMs": 60000 }` |
- * | `hopping` | `{ "sizeMs": 60000, "everyMs": 10000 }` |
- * | `days` | `{ "timezone": "Europe/Berlin" }`; with `"count": 7`, weeks that start on Monday |
- * | `session` | `{ "gapMs": 30000 }` |
- *
  * | rule of `aggregates` | result |
  * |---|---|
  * | `{ "by": "count" }` | the number of events, or with `of`, the number that have a value in that part |
@@ -63,36 +56,36 @@ const size = number({ min: 1, max: 1e12, whole: true });
 const OVERLAP_MAX = 100_000;
 
 const shape = {
-  /** Consecutive windows: their length, in milliseconds. */
+  /** Consecutive windows: `{ "sizeMs": 60000 }`. */
   tumbling: optional(object({ sizeMs: size })),
-  /** Overlapping windows: their length, and the time between their starts. An event counts in every window that covers it. */
+  /** Overlapping windows: `{ "sizeMs": 60000, "everyMs": 10000 }`. An event counts in every window that covers it. */
   hopping: optional(
     checked(object({ sizeMs: size, everyMs: size }), ({ sizeMs, everyMs }) => {
       if (everyMs > sizeMs) return 'everyMs of at most sizeMs: events between two windows would count in none';
       return sizeMs / everyMs > OVERLAP_MAX ? `a larger everyMs: an event may count in ${OVERLAP_MAX} windows` : null;
     }),
   ),
-  /** Windows of calendar days, from midnight to midnight: the IANA time zone (default UTC), and how many days (default 1). */
+  /** Calendar days: `{ "timezone": "Europe/Berlin" }`, by default in UTC. With `"count": 7`, weeks that start on Monday. */
   days: optional(object({ timezone: timeZone(), count: number({ min: 1, max: 366, whole: true, otherwise: 1 }) })),
-  /** Session windows, which stay open while a key's events keep coming: the maximum gap between two events, in milliseconds. */
+  /** Windows that close after a gap in a key's events: `{ "gapMs": 30000 }`. */
   session: optional(object({ gapMs: size })),
   /** Part of the event to group by. By default, the event's key. */
   by: optional(text()),
   /** A rule for each result field, as above. By default, `count` is the number of events. */
   aggregates: optional(record(aggregateField)),
-  /** How far an event may be behind the newest one in its partition and still be on time, in milliseconds. */
+  /** How far an event may be behind the newest one in its partition and still be on time. */
   outOfOrderMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
-  /** How long late events can still update a closed window, in milliseconds. Does not apply to sessions. */
+  /** How long late events can still update a closed window. Does not apply to sessions. */
   lateMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
-  /** How far an event may be ahead of the system clock, in milliseconds. */
+  /** How far an event may be ahead of the system clock. */
   aheadMs: number({ min: 0, max: 1e15, whole: true, otherwise: DEFAULT_AHEAD_MS }),
   /** Topic for discarded events. By default, they are only counted. */
   discarded: optional(text()),
   /** Topic for late events, instead of `discarded`. */
   late: optional(text()),
-  /** After this many milliseconds without events, event time follows the system clock. By default, it never does. */
+  /** After this long without events, event time follows the system clock. */
   idleMs: optional(number({ min: 1, max: 1e12, whole: true })),
-  /** Type of the events that windows emit. */
+  /** Event type. */
   type: text('window'),
 };
 

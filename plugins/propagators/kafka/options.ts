@@ -25,7 +25,7 @@ import {
 const count = { min: 1, whole: true };
 
 export const options = fields({
-  /** Bootstrap brokers, as `host:port`. A few are enough, because the client discovers the others. */
+  /** Bootstrap brokers, as `host:port`. The client discovers the others. */
   brokers: checked(textOrList(), (brokers) => (brokers.length === 0 ? 'expected at least one broker' : null)),
   /** Connect with TLS: `{}`, or PEM files with the certificate authorities to trust (`ca`), a client certificate (`cert`) and its `key`. */
   tls: optional(

@@ -58,21 +58,21 @@ export const SECTIONS = {
   /** For editors. `threadkeeper init` sets it. */
   $schema: derived(json()),
   /**
-   * Refuse what is most likely a mistake, instead of warning of it: a change that would repeat events or leave data behind, state on a
-   * topic in memory, and a consumer in a pipeline's group.
+   * Refuse likely mistakes instead of warning: a change that would repeat events or leave data behind, state on a topic in memory, and a
+   * consumer in a pipeline's group.
    */
   strict: flag(false),
   /** The replicas, their ports, files and limits. */
   ensemble: derived(written(ENSEMBLE_SETTINGS)),
-  /** Znodes to create at startup if they do not exist, as a map from paths to strings. Existing znodes are never changed. */
+  /** Znodes to create at startup, as strings by path. Existing znodes are never changed. */
   znodes: record(znodeText, znodePath),
-  /** Plugins to load, in this order, before any pipeline is created. Each is a path or a package name, or a `[name, options]` pair. */
+  /** Plugins to load before the pipelines, in this order. Each is a path or a package name, or a `[name, options]` pair. */
   plugins: list(inPlace(plugin, NO_STEP)),
   /** Carries the events of every topic that names no propagator: `log` on disk, or `kafka`. Default: `memory`. */
   propagator: derived(step(STEP_SETTINGS)),
   /** Topics by name, with options that mean the same for `log` and `kafka`. A pipeline's topic needs no entry. */
   topics: record(written(TOPIC_SETTINGS), plainName()),
-  /** Where events come from, what carries them, and what handles them. */
+  /** What produces and handles events. */
   pipelines: list(inPlace(written(PIPELINE_SETTINGS), {})),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),

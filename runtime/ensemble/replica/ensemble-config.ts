@@ -64,14 +64,10 @@ export const SERVER_SETTINGS = {
 };
 
 export const CONNECT_SETTINGS = {
-  /**
-   * Connect to an external ensemble, Apache ZooKeeper or another Threadkeeper, instead of running replicas: `zk1:2181,zk2:2181/app`. The
-   * path is optional. `null`: run replicas in this process.
-   */
+  /** Connect to Apache ZooKeeper or another Threadkeeper instead of running replicas: `zk1:2181,zk2:2181/app`. The path is optional. */
   connect: optional(textLike({ expected: 'host:port[,host:port…][/path]' })),
   /**
-   * Credentials for the external ensemble, by scheme: `{ "digest": "anna:secret" }`. `sasl` logs in with DIGEST-MD5, with a
-   * user and password in the same form.
+   * Credentials for the external ensemble, by scheme: `{ "digest": "anna:secret" }`. `sasl` logs in with DIGEST-MD5, in the same form.
    */
   connectAuth: optional(
     secret(
@@ -102,7 +98,7 @@ export const CONNECT_SETTINGS = {
 export const MEMBER_SETTINGS = {
   /** Number of replica threads. A majority must be alive: 3 replicas survive the loss of one, 5 the loss of two. */
   replicas: whole(1, 15, 3),
-  /** Settings for individual servers, each identified by its `id`. Default: 1 to `replicas`. */
+  /** Settings for individual servers. Default: 1 to `replicas`. */
   servers: derived(list(written(SERVER_SETTINGS))),
   /** Port for clients: replica i listens on `clientPort` + i - 1. 0: any free port for each. `null`: none. */
   clientPort: zoo<number | null>(
@@ -112,7 +108,7 @@ export const MEMBER_SETTINGS = {
   ),
   /** Address to listen on. The default accepts connections from this machine only. */
   host: zoo('clientPortAddress', host('127.0.0.1'), { isTogether: true }),
-  /** Maximum number of connections waiting to be accepted. -1: the Node.js default of 511. */
+  /** Maximum connections waiting to be accepted. -1: the Node.js default of 511. */
   clientPortListenBacklog: zoo('clientPortListenBacklog', whole(-1, 65_535, -1)),
   /** Turn on TCP keep-alive for client connections. */
   clientTcpKeepAlive: zoo('clientTcpKeepAlive', flag(false)),
@@ -139,7 +135,7 @@ const credentialsProvider: Field<() => Promise<BackupCredentials>> = {
 export const BACKUP_SETTINGS = {
   /** Where to keep it: `s3://bucket/path`, or a folder on another disk. Each data directory needs its own location. */
   to: textLike({ expected: 's3://bucket/path, or a folder', pattern: /^(s3:\/\/[\w.-]+(\/.*)?|(?!\w+:\/\/).+)$/ }),
-  /** Interval between two moments. A lost disk loses about this much. */
+  /** Interval between backups. A lost disk loses about this much. */
   everyMs: whole(100, 86_400_000, 1000),
   /** How far back `threadkeeper restore --at` reaches. The newest moment is always kept. */
   keepMs: whole(1000, Number.MAX_SAFE_INTEGER, 604_800_000),
@@ -160,26 +156,24 @@ export interface BackupSettings extends Omit<BackupValues, 'credentials'>, Parti
 export const FILE_SETTINGS = {
   /** Directory for transaction logs and snapshots. With several replicas, each has a subdirectory. */
   dataDir: zoo('dataDir', pathOf('directory', './data'), { isTogether: true }),
-  /** Separate directory for transaction logs, for example on another disk. `null`: `dataDir`. */
+  /** Directory for transaction logs, if not `dataDir`. */
   dataLogDir: zoo('dataLogDir', optional(pathOf('directory')), { isTogether: true }),
   /** Directory for the stores of keys, which can be rebuilt from their topics. `null`: `stores` in `dataDir`. */
   storeDir: optional(pathOf('directory')),
   /** Keep copying the data to a bucket or a folder, and restore it when `dataDir` is empty. `null`: off. Ignored with `inMemory`. */
   backup: optional<BackupSettings>(object(BACKUP_SETTINGS)),
-  /** For tests: write nothing to disk. All data is lost when the process exits. */
+  /** For tests: write nothing to disk. */
   inMemory: flag(false),
   /** Transactions between two snapshots. With more than 10,000 znodes, it is at least three quarters of the number of znodes. */
   snapCount: zoo('snapCount', whole(2, INT_MAX, 100_000)),
   /** Take a snapshot earlier when the log records since the last one reach this size. */
   snapSizeLimitKiB: zoo('snapSizeLimitInKb', whole(1, Number.MAX_SAFE_INTEGER, 4 << 20)),
   /**
-   * Write digests of the tree into logs and snapshots, so that replicas can detect differences, which are logged and
-   * counted. Apache ZooKeeper 3.9 with `digest.enabled=false` can only read snapshots without them.
+   * Write digests of the tree into logs and snapshots, so that replicas detect and log differences. Apache ZooKeeper 3.9 with
+   * `digest.enabled=false` can only read snapshots without them.
    */
   digestEnabled: zoo('digest.enabled', flag(true)),
-  /**
-   * Number of commits that each replica remembers for clients that follow changes (`watch$` with `since`). Asking for an older one fails with COMPACTED.
-   */
+  /** Commits that each replica remembers for `watch$` with `since`. Asking for an older one fails with COMPACTED. */
   commitHistoryCount: whole(16, INT_MAX, 10_000),
   /** Size limit for these commits: paths, data, and about 40 bytes per change. */
   commitHistoryKiB: whole(16, 4 << 20, 8192),
@@ -190,7 +184,7 @@ export const TIME_SETTINGS = {
   tickTimeMs: zoo('tickTime', whole(10, 60_000, 2000)),
   /** Time limit for a learner to connect to the leader and synchronise. */
   initLimitTicks: zoo('initLimit', whole(1, 10_000, 10)),
-  /** Interval between the heartbeats that show that a replica thread is responsive. */
+  /** Interval between a replica thread's heartbeats. */
   heartbeatMs: whole(10, 60_000, 100),
   /**
    * How long a replica thread may hang before it is replaced. Time spent waiting for a processor does not count, and
@@ -218,9 +212,9 @@ export const SESSION_SETTINGS = {
 export const LIMIT_SETTINGS = {
   /** Maximum request size. */
   maxFrameBytes: zoo('jute.maxbuffer', whole(4096, 64 * 1024 * 1024, 0xfffff), { isProperty: true }),
-  /** Maximum number of connections from one address to one replica. 0: no limit. */
+  /** Maximum connections from one address to one replica. 0: no limit. */
   maxClientConnections: zoo('maxClientCnxns', whole(0, 1_000_000, 60)),
-  /** Maximum number of connections to one replica, from all addresses. 0: no limit. */
+  /** Maximum connections to one replica, from all addresses. 0: no limit. */
   maxConnections: zoo('maxCnxns', whole(0, 1_000_000, 0)),
   /** Size of replies and watch events that a client may leave unread before it is disconnected. */
   maxUnreadBytes: whole(1 << 20, 1 << 30, 64 << 20),
@@ -293,7 +287,7 @@ export const UI_SETTINGS = {
   host: host('127.0.0.1'),
   /** Password that the browser asks for, with any user name. That name is logged with each change. `null`: none. */
   password: optional(secret(text())),
-  /** Serve HTTPS with the key and certificate of the TLS settings. */
+  /** Serve HTTPS with the TLS settings. */
   tls: flag(false),
   /** Refuse all changes. */
   readOnly: flag(false),
@@ -302,16 +296,13 @@ export const UI_SETTINGS = {
 export interface UiSettings extends ValuesOf<typeof UI_SETTINGS> {}
 
 export const ADMIN_SETTINGS = {
-  /** Format of the log for the whole process: text, or JSON with the field names of pino. */
+  /** The process's log format: `text`, or `json` with pino's field names. */
   logFormat: oneOf(LOG_FORMATS, 'text'),
   /**
    * Four-letter commands to enable on the client ports. `*`: all. `srvr` is always enabled, and so is `isro` with `readOnlyMode`. In an environment variable, separate them with commas.
    */
   fourLetterWords: zoo('4lw.commands.whitelist', words, { isTogether: true }),
-  /**
-   * HTTP port of the AdminServer, with /commands, /livez, /readyz and /metrics: replica i listens on `adminPort` + i -
-   * 1. 0: any free port for each. `null`: off.
-   */
+  /** HTTP port of the AdminServer, with /commands, /livez, /readyz and /metrics, numbered like `clientPort`. `null`: off. */
   adminPort: zoo('admin.serverPort', optional(port()), { isTogether: true }),
   /** Address for `adminPort` and `metricsPort`. `null`: the same as `host`. */
   adminHost: zoo('admin.serverAddress', optional(textLike({ expected: 'a host name or an address' }))),

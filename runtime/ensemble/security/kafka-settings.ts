@@ -6,13 +6,13 @@ export const KAFKA_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as c
 export type KafkaMechanism = (typeof KAFKA_MECHANISMS)[number];
 
 export const KAFKA_SETTINGS = {
-  /** Port for Kafka clients: replica i listens on `kafkaPort` + i - 1. 0: any free port for each. `null`: off. */
+  /** Port for Kafka clients, numbered like `clientPort`. `null`: off. */
   kafkaPort: optional(number({ min: 0, max: 65_535, whole: true })),
-  /** If a port for Kafka clients is in use, listen on free ports and log a warning, instead of refusing to start. For development. */
+  /** If `kafkaPort` is in use, warn and listen on free ports. For development. */
   kafkaPortFallback: flag(false),
   /**
-   * Address at which Kafka clients reach replica 1, if it differs from `host` and `kafkaPort`:
-   * `events.example.com`, or `events.example.com:19092`. Replica i is at that port + i - 1.
+   * Address at which Kafka clients reach replica 1, if it differs from `host` and `kafkaPort`: `HOST` or `HOST:PORT`. Replica i is at
+   * that port + i - 1.
    */
   kafkaAdvertised: optional(
     textLike({
@@ -20,7 +20,7 @@ export const KAFKA_SETTINGS = {
       pattern: /^([^\s:,/]+|\[[\da-f:.]+\])(:\d{1,5})?$/i,
     }),
   ),
-  /** Serve TLS on `kafkaPort`, with the key, the certificates and the protocols of the TLS settings. */
+  /** Serve TLS on `kafkaPort`, with the TLS settings. */
   kafkaTls: flag(false),
   /**
    * Require Kafka clients to log in with one of these SASL mechanisms, as a user from `saslUsers` or `jaasFile`. Empty: no login.

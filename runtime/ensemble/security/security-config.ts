@@ -57,7 +57,7 @@ export const ACCESS_SETTINGS = {
   saslUsers: optional(
     secret(record(textLike({ expected: 'a password' }), textLike({ expected: 'the name of a user' }))),
   ),
-  /** Java login configuration with SASL users: the entries `user_<name>="<password>"` in its section `Server`. */
+  /** Java login configuration, with users as `user_<name>="<password>"` in its section `Server`. */
   jaasFile: zoo('java.security.auth.login.config', optional(pathOf('file')), { isProperty: true }),
   /** SASL users with full access. */
   saslSuperUsers: zoo('superUser', list(textLike({ expected: 'the name of a user' }))),
@@ -73,13 +73,13 @@ export const ACCESS_SETTINGS = {
 };
 
 export const TLS_SETTINGS = {
-  /** Port for TLS: replica i listens on `secureClientPort` + i - 1. 0: any free port for each. `null`: no TLS port. */
+  /** Port for TLS, numbered like `clientPort`. `null`: off. */
   secureClientPort: zoo('secureClientPort', optional(number({ min: 0, max: 65_535, whole: true })), {
     isTogether: true,
   }),
   /** Address for the TLS port. `null`: the same as for the plain port. */
   secureHost: zoo('secureClientPortAddress', optional(textLike({ expected: 'a host name or an address' }))),
-  /** Accept TLS on the plain client port too. The protocol is detected from a connection's first byte. */
+  /** Accept TLS on the plain client port too. */
   clientPortUnification: zoo('client.portUnification', flag(false)),
   /** Private key, in PEM. */
   tlsKeyFile: optional(pathOf('file')),

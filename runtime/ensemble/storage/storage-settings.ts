@@ -19,7 +19,7 @@ export const STORAGE_SETTINGS = {
   snapshotTrustEmpty: zoo('snapshot.trust.empty', flag(false), {
     caution: (value) => (value === true ? 'a directory that has lost its snapshots starts without their data' : null),
   }),
-  /** Number of snapshots to keep, with the logs that they need, when old files are removed. */
+  /** Snapshots that a purge keeps, with their logs. */
   autopurgeSnapRetainCount: zoo(
     'autopurge.snapRetainCount',
     number({ min: 3, max: 1_000_000, whole: true, otherwise: 3 }),
@@ -32,7 +32,7 @@ export const STORAGE_SETTINGS = {
       return typeof value === 'number' ? Math.max(value, 0) : value;
     },
   }),
-  /** Maximum amount of disk space to preallocate for a log file at a time. It applies while each sync writes less than 32 KiB. 0: no preallocation. */
+  /** Space to preallocate for a log file at a time, while each sync writes less than 32 KiB. 0: off. */
   preAllocKiB: zoo('preAllocSize', number({ min: 0, max: 1 << 20, whole: true, otherwise: 1024 })),
   /** Start a new log file at this size. `null`: only when a snapshot is taken. */
   txnLogSizeLimitKiB: zoo('txnLogSizeLimitInKb', optional(number({ min: 1, max: KIB_MAX, whole: true })), {

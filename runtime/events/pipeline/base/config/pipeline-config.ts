@@ -51,9 +51,9 @@ export const STEP_SETTINGS = {
 };
 
 export const LIMIT_SETTINGS = {
-  /** Maximum number of attempts running at once. `null`: no limit. */
+  /** Maximum attempts running at once. `null`: no limit. */
   concurrent: optional(number({ min: 1, max: 1_000_000, whole: true })),
-  /** Maximum number of attempts started per second. `null`: no limit. */
+  /** Maximum attempts started per second. `null`: no limit. */
   perSecond: optional(checked(number({ min: 0, max: 1_000_000 }), (rate) => (rate > 0 ? null : 'a number above 0'))),
   /** Number of attempts that can start at once after an idle period. Default: one second's worth. */
   burst: derived(number({ min: 1, max: 1_000_000, whole: true })),
@@ -62,7 +62,7 @@ export const LIMIT_SETTINGS = {
 const DEAD_LETTER_SETTINGS = { topic: plainName() };
 
 export const HANDLING_SETTINGS = {
-  /** Maximum number of events per `handleBatch` call, or per batch of operators. With operators, the default is 500. */
+  /** Maximum events per `handleBatch` call, or per batch of operators. With operators, the default is 500. */
   batchMax: whole(1, 10_000, 100),
   /** How failed events are retried. */
   retry: derived(written(EVENT_RETRY_SETTINGS)),
@@ -74,12 +74,12 @@ export const HANDLING_SETTINGS = {
   /** What to do with an event past its `expiresat`: drop and count it, or also keep it as a dead letter. */
   onExpired: oneOf(['drop', 'dead-letter'], 'drop'),
   /**
-   * `{ "topic": … }`: the dead-letter topic. If the propagators support it, a dead letter and its offset are committed in one transaction.
-   * A topic that nothing else names gets the top-level propagator, or else this pipeline's. On a durable topic, the default is `<pipeline>.dead-letters`.
-   * The last 1000 dead letters are also kept in memory.
+   * `{ "topic": … }`: the dead-letter topic. If the propagators support it, a dead letter and its offset are committed in one
+   * transaction. An undeclared topic gets the top-level propagator, or else this pipeline's. On a durable topic, the default is
+   * `<pipeline>.dead-letters`. The last 1000 dead letters are also kept in memory.
    */
   deadLetter: optional(written(DEAD_LETTER_SETTINGS)),
-  /** Number of parked or delayed events that can wait outside the index of waiting events without counting against `inFlightMax`. */
+  /** Parked or delayed events that can wait outside the index without counting against `inFlightMax`. */
   setAsideMax: whole(0, SET_ASIDE_MAX, 1000),
   /** Memory limit for events that wait behind their key, and for keys that are not on disk; at most a quarter of the heap's limit. Beyond it, events wait in their topic, and state in memory cannot grow. */
   stateMiB: whole(1, 65_536, 1024),
@@ -98,7 +98,7 @@ export const HANDLER_SETTINGS = {
    * Number of worker threads. 0: the handler runs on the main thread. Default: 1, or 0 for a handler that is defined inline in a program.
    */
   threads: derived(number({ min: 0, max: 64, whole: true })),
-  /** Number of events, with different keys, that each thread handles at once. `null`: the plugin's own default, or else 1. */
+  /** How many keys each thread handles at once. `null`: the plugin's own default, or else 1. */
   concurrency: optional(number({ min: 1, max: CONCURRENCY_MAX, whole: true })),
   /**
    * For a handler after operators. `partition`: the handler is part of the operators' transaction, so a retry blocks its batch. `key`: it
@@ -127,7 +127,7 @@ export const HANDLER_SETTINGS = {
 };
 
 export const PIPELINE_SETTINGS = {
-  /** A unique name, which is also the name of the pipeline's consumer group. */
+  /** The unique name of the pipeline and its consumer group. */
   name: plainName(),
   /**
    * Its name before you renamed it. It takes over that pipeline's offsets, state, timers, waiting events and dead letters. You can remove
@@ -136,7 +136,7 @@ export const PIPELINE_SETTINGS = {
   formerly: optional(plainName()),
   /** The topic that the generator publishes to and the handler reads from. Pipelines can share a topic. */
   topic: plainName(),
-  /** Produces the events. Without a generator, events come from another pipeline, a handler or your program. */
+  /** Produces events for the topic. */
   generator: optional(step(STEP_SETTINGS)),
   /** Carries the events. Default: the one that `topics` or another pipeline sets for the topic, or else the top-level `propagator`. */
   propagator: derived(step(STEP_SETTINGS)),
@@ -149,11 +149,11 @@ export const PIPELINE_SETTINGS = {
   /** Batching and failure settings, for operators without a handler. */
   handling: derived(written(HANDLING_SETTINGS)),
   /**
-   * Maximum number of events that are delivered but not yet committed. `null`: 4 per concurrent call, at least 1024 and at most 25000, or
-   * 4096 for operators without a handler.
+   * Maximum events that are delivered but not yet committed. `null`: 4 per concurrent call, at least 1024 and at most 25000, or 4096 for
+   * operators without a handler.
    */
   inFlightMax: optional(number({ min: 1, max: 1_000_000, whole: true })),
-  /** What to do with generated events when the topic is full: make the generator wait, drop and count events, or fail. */
+  /** What the generator does when the topic is full. Dropped events are counted. */
   overflow: oneOf(OVERFLOW_POLICIES, 'wait'),
   /** Number of events to buffer before `overflow` applies. It has no effect with `wait`. */
   overflowMax: whole(1, 1_000_000, 1024),
@@ -164,11 +164,13 @@ export const PIPELINE_SETTINGS = {
 export const TOPIC_SETTINGS = {
   /** Number of partitions of a new topic. Default: the propagator's. */
   partitions: derived(number({ min: 1, max: 65_536, whole: true })),
-  /** Delete events older than this many milliseconds. `null`: no limit. Default: the propagator's. */
+  /** Delete events older than this. `null`: no limit. Default: the propagator's. */
   retentionMs: derived(optional(number({ min: 1, whole: true }))),
   /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit. Default: the propagator's. */
   retentionBytes: derived(optional(number({ min: 1, whole: true }))),
-  /** Delete events of this age in milliseconds once every consumer group has handled them. Only for `log`. `null`: keep them. Default: the propagator's. */
+  /**
+   * Delete events of this age once every consumer group has handled them. Only for `log`. `null`: keep them. Default: the propagator's.
+   */
   keepHandledMs: derived(optional(number({ min: 1, whole: true }))),
   /** `delete` old events, `compact` to the last event of each key, or `both`. Default: the propagator's. */
   cleanup: derived(oneOf(['delete', 'compact', 'both'])),

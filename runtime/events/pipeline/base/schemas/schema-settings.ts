@@ -17,8 +17,8 @@ const REGISTRY = '"registry", or the http or https URL of a schema registry';
 
 export const TOPIC_SCHEMA_SETTINGS = {
   /**
-   * A JSON Schema, or the path to a JSON Schema (`.json`), an Avro schema (`.avsc`), a Protobuf schema (`.proto`) or a module whose default
-   * export is a Standard Schema. It is registered at startup. Default: the latest version in the registry.
+   * A JSON Schema, or the path of a `.json`, `.avsc` or `.proto` file, or of a module whose default export is a Standard Schema. It is
+   * registered at startup. Default: the latest version in the registry.
    */
   schema: derived({ expected: 'a value', read: (value: unknown) => value } satisfies Field<unknown>),
   /**

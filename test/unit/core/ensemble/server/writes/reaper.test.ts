@@ -46,6 +46,13 @@ reaper('finds the containers whose children are all gone, and no others', () => 
   assert.equal(reaper.onTick(2 * INTERVAL_MS, CREATED_MS), ['/over'], 'it was not removed');
 });
 
+reaper('by default, keeps a container that never had a child, however old it is', () => {
+  const { tree, reaper } = setUp();
+  container(tree, '/unused', 'unused');
+  const yearMs = 365 * 86_400_000;
+  assert.equal(reaper.onTick(yearMs, CREATED_MS + yearMs), []);
+});
+
 reaper('removes a container that never had a child once it is older than the configured time', () => {
   const { tree, reaper } = setUp({ containerMaxNeverUsedMs: 5000 });
   container(tree, '/unused', 'unused');
