@@ -97,6 +97,28 @@ const CALENDARS: Readonly<Record<string, string>> = {
   'plugins/handlers/file.ts': 'the age of a file that an earlier process has made',
 };
 
+const SEARCHES_MESSAGE =
+  /(?:\bmessage|\bmessageOf\(\w+\)|\bString\(error\))\??\.(?:includes|startsWith|endsWith|indexOf|match|replace|split)\(|\.(?:test|exec)\((?:[\w.?]*\bmessage(?:Of)?\b|String\(error\))/;
+/** The files that may search a message, each with its reason. All others use `code`, so that we can reword our messages. */
+const MESSAGE_READERS: Readonly<Record<string, string>> = {
+  'core/events/results/redrive.ts': "the user's own filter",
+  'core/events/results/unknown-pipeline.ts': 'earlier releases send no code',
+  'core/kit/config-problems.ts': "an issue of a Standard Schema or a plugin's field has only a message",
+  'core/kit/errors.ts': 'stored dead letters have only the whole message',
+  'core/kit/fields.ts': "hides a secret, also in the message of a plugin's field",
+  'plugins/handlers/sql/connection.ts': 'errors of database drivers',
+  'plugins/propagators/kafka/index.ts': 'errors of Node.js',
+  'plugins/propagators/kafka/topic.ts': 'errors of the Kafka client',
+  'runtime/app/backup/copy.ts': 'replaces a temporary path, whatever the wording',
+  'runtime/events/pipeline/base/handler/handler-pool.ts': 'errors of Node.js and Piscina',
+  'runtime/events/pipeline/base/handler/handler-thread.ts': 'errors of Node.js',
+  'runtime/events/registry/parse-schema.ts': 'errors of V8',
+  'runtime/events/shared/owner-errors.ts': "Kafka's protocol has no other field for our code",
+  'runtime/events/shared/pipeline-log.ts': 'groups similar lines, whatever the wording',
+  'runtime/kit/default-export.ts': 'errors of Node.js',
+  'runtime/kit/typescript-modules.ts': 'errors of Node.js',
+};
+
 const TOP_LEVEL = new Set(
   'ARCHITECTURE.md CHANGELOG.md LICENSE MIGRATION.md README.md biome.json bin core cosmiconfig.json docs examples package-lock.json package.json plugins runtime test tsconfig.json'.split(
     ' ',
@@ -219,6 +241,12 @@ repository('no any, no skipped test and no other word that has no place in our c
 repository("errors are recognized by isError, because those of Node.js fail instanceof in Jest's sandbox", () => {
   const inNode = product.filter(({ path }) => path !== 'core/kit/errors.ts' && !path.includes('/page/site/'));
   assertNone(inNode.flatMap(({ path, text }) => findLines(path, text.code, [/\binstanceof Error\b/])));
+});
+
+repository('errors are told apart by their codes, and not by their messages', () => {
+  const shipped = files.filter((path) => /^(core|runtime|plugins|examples)\/.*\.(tsx?|m?js)$/.test(path));
+  const found = shipped.filter((path) => !/\btest[./]/.test(path) && SEARCHES_MESSAGE.test(read(path)));
+  assert.equal(found.sort(), Object.keys(MESSAGE_READERS).sort());
 });
 
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {

@@ -232,9 +232,18 @@ export class PluginError extends Error {
   readonly hook: string;
 
   constructor(plugin: string, hook: string, cause: unknown) {
-    super(`plugin ${plugin} failed in ${hook}: ${messageOf(cause)}`, { cause });
+    super(prefixOf({ plugin, hook }) + messageOf(cause), { cause });
     this.name = 'PluginError';
     this.plugin = plugin;
     this.hook = hook;
   }
+}
+
+/** What the plugin itself has said. A dead letter stores only the whole message of its `PluginError`. */
+export function pluginMessageOf(cause: Pick<PluginError, 'plugin' | 'hook' | 'message'>): string {
+  return cause.message.replace(prefixOf(cause), '');
+}
+
+function prefixOf({ plugin, hook }: Pick<PluginError, 'plugin' | 'hook'>): string {
+  return `plugin ${plugin} failed in ${hook}: `;
 }

@@ -1,6 +1,8 @@
 /** Old and new versions share a data directory while a deploy renames their pipeline. */
 
 import { type Configuration, type JoinedRuntime, joinRuntime } from 'threadkeeper';
+import { unknownPipelineIn } from '../../core/events/results/unknown-pipeline.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -34,7 +36,17 @@ async function deploy(names: { readonly name: string; readonly formerly?: string
     assert.is((await runtime.erase('ada', { pipelines: [pipeline], dryRun: true })).pipelines.length, 1);
     assert.equal([await runtime.deadLetters(pipeline), await runtime.cancel(pipeline, { key: 'bob' })], [[], 0]);
     await eventually(() => seen.at(-1) === state + 1);
-    await assert.rejects(runtime.stateOf('other', 'ada'), /there is no pipeline other/);
+    for (const call of [
+      () => runtime.stateOf('other', 'ada'),
+      () => runtime.statusOf('other'),
+      () => runtime.request('in', { type: 'visit' }, { pipeline: 'other' }),
+    ]) {
+      const error = await assert.rejects(call(), RangeError);
+      assert.equal([propertiesOf(error).code, unknownPipelineIn(error)], ['UNKNOWN_PIPELINE', 'other']);
+      // Earlier releases send and read only these words.
+      assert.match(error.message, /^there is no pipeline other |^pipeline other does not handle topic /);
+      assert.is(unknownPipelineIn(new RangeError(error.message)), 'other');
+    }
   };
   return { runtime, use };
 }

@@ -11,13 +11,16 @@ export interface Loss {
 /** A partition lists this many losses. The log has all of them. */
 const LOSSES_MAX = 100;
 
-export function lossIn(
-  path: string,
-  { position, reason }: { readonly position: number; readonly reason: string },
-  { first, next }: Pick<Loss, 'first' | 'next'>,
-): Loss {
+export type Damage = { readonly position: number; readonly reason: string };
+type Offsets = Pick<Loss, 'first' | 'next'>;
+
+export function lossIn(path: string, damage: Damage, { first, next }: Offsets): Loss {
+  return { first, next, message: describeLoss(`segment ${path}`, damage, { first, next }) };
+}
+
+export function describeLoss(subject: string, { position, reason }: Damage, { first, next }: Offsets): string {
   const what = reason === FILE_MISSING ? 'is missing' : `is damaged at byte ${position}: ${reason}`;
-  return { first, next, message: `segment ${path} ${what}; offsets ${first} to ${next - 1} are lost` };
+  return `${subject} ${what}; offsets ${first} to ${next - 1} are lost`;
 }
 
 export const FILE_MISSING = 'the file is missing';

@@ -3,6 +3,7 @@
 import { resolve } from 'node:path';
 import { sizeText } from '../../../core/events/disk/disk-text.ts';
 import { isSystemError, messageOf } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { formatZxid } from '../../../core/kit/zxid.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { systemCodeOf } from '../../ensemble/storage/errors.ts';
@@ -76,7 +77,7 @@ async function copyWithProgress(run: BackupRun, moment: BackupPoint): Promise<vo
     await run.copy(moment);
   } catch (cause) {
     if (!isSystemError(cause)) throw cause;
-    const isLinkGone = systemCodeOf(cause) === 'ENOENT' && cause.message.includes(LINKS_PREFIX);
+    const isLinkGone = systemCodeOf(cause) === 'ENOENT' && String(propertiesOf(cause).path).includes(LINKS_PREFIX);
     const problem = isLinkGone ? `the process has stopped, or you cannot see its ${moment.dataDir}` : messageOf(cause);
     throw new BackupError(`the backup is incomplete (${problem}): run it again to continue`, { cause });
   } finally {

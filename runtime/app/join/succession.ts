@@ -298,8 +298,7 @@ export class Succession {
     } catch (error) {
       if (signal.aborted) return false;
       if (!(error instanceof RuntimeConnectionError)) throw error;
-      if (error.code === 'REFUSED')
-        throw new DataDirectoryError(this.dataDir, error.message.replace(/^.*? refuses: /, ''));
+      if (error.code === 'REFUSED') throw new DataDirectoryError(this.dataDir, messageOf(error.cause));
       this.log('warn', `waiting to join: ${error.message}`);
       return false;
     }

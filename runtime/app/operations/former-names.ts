@@ -3,13 +3,11 @@
  * A newer guest repeats a call with the former name if its owner does not know the new one.
  */
 
+import { unknownPipelineIn } from '../../../core/events/results/unknown-pipeline.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { PipelineConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
 
 export type PipelineNames = readonly Pick<PipelineConfig, 'name' | 'formerNames'>[];
-
-/** The owner may run an earlier release, whose refusals have no code. They come before the call has any effect. */
-const UNKNOWN_PIPELINE = /^there is no pipeline (\S+) |^pipeline (\S+) does not handle topic /;
 
 export function withCurrentNames<Params>(params: Params, all: PipelineNames): Params {
   return renamed(params, (name) => all.find(({ formerNames }) => formerNames.includes(name))?.name ?? name);
@@ -17,8 +15,7 @@ export function withCurrentNames<Params>(params: Params, all: PipelineNames): Pa
 
 /** The parameters to try after this error. Null if a former name would not help. */
 export function withFormerName<Params>(params: Params, error: unknown, all: PipelineNames): Params | null {
-  const found = error instanceof RangeError ? UNKNOWN_PIPELINE.exec(error.message) : null;
-  const unknown = found?.[1] ?? found?.[2];
+  const unknown = unknownPipelineIn(error);
   const former = all.find(({ name }) => name === unknown)?.formerNames[0];
   if (former === undefined || all.some(({ name }) => name === former)) return null;
   const next = renamed(params, (name) => (name === unknown ? former : name));

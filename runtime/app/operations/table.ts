@@ -7,6 +7,7 @@
  */
 
 import { parseLabelFilter } from '../../../core/events/labels/labels.ts';
+import { noSuchPipeline } from '../../../core/events/results/unknown-pipeline.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, json, list, number, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
@@ -44,7 +45,7 @@ const operations = {
     const found = all.find(({ name }) => name === pipeline);
     if (found !== undefined) return found;
     const names = all.map(({ name }) => name).join(', ') || 'none';
-    throw new RangeError(`there is no pipeline ${pipeline} (pipelines: ${names})`);
+    throw noSuchPipeline(pipeline, `pipelines: ${names}`);
   }),
 
   pause: change(

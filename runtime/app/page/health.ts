@@ -3,6 +3,7 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { partText } from '../../../core/events/disk/disk-text.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
+import { pluginMessageOf } from '../../../core/kit/errors.ts';
 import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
 import { callMsOf, describeHeld } from '../processes/combined-flows.ts';
@@ -112,7 +113,7 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
 export function findingsOfLetters(letters: readonly DeadLetter[]): readonly Finding[] {
   const cause = letters.at(-1)?.cause;
   if (cause === undefined) return [];
-  const error = cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '');
+  const error = pluginMessageOf(cause);
   const detail = `${count(letters.length, 'event')} failed permanently, most recently with: ${error.slice(0, 300)}`;
   return [{ ...warn('Dead letters', detail, 'Fix the cause and redrive them, or discard them.'), tab: 'failed' }];
 }

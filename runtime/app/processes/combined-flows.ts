@@ -3,6 +3,7 @@
 import { describeTenant } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
 import { sumWork } from '../../../core/events/scheduling/work.ts';
 import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
+import { generatorStall } from '../../events/pipeline/base/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
 
 /** How many tenants of a pipeline get a line. */
@@ -112,7 +113,7 @@ export function stallLines(
     lines.push(
       `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,
     );
-  if (!stall || (generatorProblem !== null && stall.detail.endsWith(generatorProblem))) return lines;
+  if (!stall || stall.detail === generatorStall(generatorProblem).detail) return lines;
   return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`, ...lines];
 }
 

@@ -54,8 +54,8 @@ export class RuntimeConnectionError extends Error {
   /** `unknown` means that the process may have executed the call. */
   readonly applied: 'no' | 'unknown';
 
-  constructor(code: RuntimeConnectionError['code'], message: string) {
-    super(message);
+  constructor(code: RuntimeConnectionError['code'], message: string, options?: ErrorOptions) {
+    super(message, options);
     this.name = 'RuntimeConnectionError';
     this.code = code;
     this.applied = code === 'CONNECTION_LOST' ? 'unknown' : 'no';
@@ -446,15 +446,18 @@ export class HttpLink {
 
   async #refusalIn(response: http.IncomingMessage): Promise<Error> {
     const { statusCode = 0 } = response;
-    const reason = await text(response)
-      .then((body) => String(JSON.parse(body).error))
-      .catch(() => `status ${statusCode}`);
-    if (statusCode === 400) return new TypeError(reason);
-    if (statusCode === 500) return new Error(reason);
+    const problem: unknown = await text(response)
+      .then(JSON.parse)
+      .catch(() => null);
+    const { error = `status ${statusCode}`, code } = propertiesOf(problem);
+    const reason = String(error);
+    const cause = statusCode === 400 ? new TypeError(reason) : new Error(reason);
+    if (typeof code === 'string') Object.assign(cause, { code });
+    if (statusCode === 400 || statusCode === 500) return cause;
     const origin = this.#origin;
     // A proxy responds like this while the process is unreachable, and may have forwarded the call.
     if (statusCode > 500) return new RuntimeConnectionError('CONNECTION_LOST', `${origin} answers with ${reason}`);
-    return new RuntimeConnectionError('REFUSED', `${origin} refuses: ${reason}`);
+    return new RuntimeConnectionError('REFUSED', `${origin} refuses: ${reason}`, { cause });
   }
 
   #lost(cause: unknown): never {

@@ -1,18 +1,19 @@
 /** The requests of the key's screen: finding a key, and what each pipeline has of it now. */
 
-import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { type Labels, PROBLEM_LABEL } from '../../../core/events/labels/labels.ts';
 import { matches } from '../../../core/events/results/redrive.ts';
 import type { KeyTimer } from '../../../core/events/state/key-record.ts';
 import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
+import { pluginMessageOf } from '../../../core/kit/errors.ts';
 import { derived, flag, number, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/operations/keys/timelines.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { plain } from './operation-requests.ts';
+import type { ShownLetter } from './pipeline-requests.ts';
 import { type RunRow, rowOf } from './run-row.ts';
 
 const TIMERS_MAX = 100;
@@ -33,7 +34,7 @@ export interface KeyPart {
   readonly labels?: Labels | undefined;
   readonly timers: readonly KeyTimer[];
   /** Its newest dead letters that were neither redriven nor discarded. */
-  readonly letters: readonly DeadLetter[];
+  readonly letters: readonly ShownLetter[];
 }
 
 export interface KeyReport {
@@ -128,6 +129,6 @@ async function partOf(host: Runtime, pipeline: string, key: string): Promise<Key
     run: stored === undefined ? null : rowOf(stored),
     labels: stored?.labels,
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
-    letters,
+    letters: letters.map((letter) => ({ ...letter, detail: pluginMessageOf(letter.cause) })),
   };
 }

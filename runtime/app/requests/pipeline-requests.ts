@@ -2,6 +2,7 @@
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { UNFINISHED_KINDS } from '../../../core/events/scheduling/unfinished.ts';
+import { pluginMessageOf } from '../../../core/kit/errors.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import type { ParkedEvent } from '../../events/pipeline/base/pipeline-status.ts';
@@ -25,7 +26,12 @@ export interface LettersReport extends Omit<RedriveReport, 'letters'> {
   readonly keptMax: number;
 }
 
-export type LettersPiece = LettersReport | { readonly type: 'letter'; readonly letter: DeadLetter };
+/** `detail` is the error without the names of the plugin and the hook. An owner of an earlier release does not send it. */
+export type ShownLetter = DeadLetter & { readonly detail?: string | undefined };
+
+export type LettersPiece =
+  | LettersReport
+  | { readonly type: 'letter'; readonly letter: DeadLetter; readonly detail?: string };
 
 const pipeline = text();
 /** Also in the other processes that share the pipeline. */
@@ -93,7 +99,7 @@ export const PIPELINE_REQUESTS = {
       const { letters, ...report } = await host.pipelines.redrive({ ...question, shownMax, dryRun: true, signal });
       const since = (await host.statusOf(question.pipeline)).deadLetters;
       yield { type: 'report', ...report, since, keptMax: DEAD_LETTERS_MAX };
-      for (const letter of letters) yield { type: 'letter', letter };
+      for (const letter of letters) yield { type: 'letter', letter, detail: pluginMessageOf(letter.cause) };
     },
   ),
   'letters.redrive': plain('redrive', (report) => report),

@@ -13,6 +13,7 @@ import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import { noSuchPipeline } from '../../../core/events/results/unknown-pipeline.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import {
@@ -308,7 +309,7 @@ export class TestTopology extends Operations {
     const { pipelines } = this.#parts.config;
     const found = pipelines.find(({ name }) => name === pipeline);
     const names = pipelines.map(({ name }) => name).join(', ') || 'none';
-    if (found === undefined) throw new RangeError(`there is no pipeline ${pipeline} (pipelines: ${names})`);
+    if (found === undefined) throw noSuchPipeline(pipeline, `pipelines: ${names}`);
     if (fault.at === 'handler' && found.handler === null) throw new RangeError(`pipeline ${pipeline} has no handler`);
     return this.#parts.faults.add({ pipeline, storedName: found.storedName, topic: found.topic }, fault);
   }

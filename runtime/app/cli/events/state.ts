@@ -5,8 +5,7 @@ import type { EntryPage } from '../../../../core/events/entries/stored-entries.t
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
 import type { KeyTask } from '../../../../core/events/results/key-tasks.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../../core/events/state/state-pages.ts';
-import { messageOf } from '../../../../core/kit/errors.ts';
-import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
+import { type AdminClient, RefusedError } from '../../../ensemble/admin/admin-client.ts';
 import type { TimerOfKey } from '../../../events/pipeline/base/state/key-states.ts';
 import { listStates } from '../../../events/pipeline/base/state/list-states.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
@@ -35,7 +34,8 @@ export async function* storedKeysOf(
 ): AsyncIterable<KeyEntry> {
   const raw = await perform(client, 'states', { pipeline, prefix: '', after: null, limit: 1, raw: true }).then(
     () => true,
-    (error: unknown) => (/\braw\b/.test(messageOf(error)) ? undefined : Promise.reject(error)),
+    // Only wrong parameters cause a refusal without a code. The operation's own errors come in its response.
+    (error: unknown) => (error instanceof RefusedError && error.code === null ? undefined : Promise.reject(error)),
   );
   yield* statesOf(client, pipeline, { ...options, raw });
 }

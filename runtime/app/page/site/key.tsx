@@ -2,10 +2,10 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeadLetter } from '#core/events/contracts.js';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import type { PipelineCard } from '#runtime/app/page/dashboard.js';
 import type { KeyPart, KeyReport } from '#runtime/app/requests/key-requests.js';
+import type { ShownLetter } from '#runtime/app/requests/pipeline-requests.js';
 import { ask } from './api.js';
 import { Icon } from './icons.js';
 import { Part } from './key-part.js';
@@ -210,11 +210,11 @@ function Waiting({ entry }: { readonly entry: TimelineEntry }): JSX.Element {
   );
 }
 
-function fieldsOf({ event }: DeadLetter): Partial<Record<string, unknown>> {
+function fieldsOf({ event }: ShownLetter): Partial<Record<string, unknown>> {
   return typeof event === 'object' && event !== null ? { ...event } : {};
 }
 
-function Letter({ name, pipeline, letter }: { name: string; pipeline: string; letter: DeadLetter }): JSX.Element {
+function Letter({ name, pipeline, letter }: { name: string; pipeline: string; letter: ShownLetter }): JSX.Element {
   const { id, type } = fieldsOf(letter);
   const { cause, attempts } = letter;
   const one = { pipeline, filter: { key: name, id: String(id) }, limit: 1 };
@@ -224,7 +224,7 @@ function Letter({ name, pipeline, letter }: { name: string; pipeline: string; le
       throw new Error('Nothing was redriven: the dead letter is gone, or its event cannot be sent again.');
   };
   const what = OWN_EVENTS.get(String(type)) ?? String(type);
-  const detail = cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '');
+  const detail = letter.detail ?? cause.message;
   return (
     <Item
       tone="bad"

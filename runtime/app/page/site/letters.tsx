@@ -2,8 +2,7 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { DeadLetter } from '#core/events/contracts.js';
-import type { LettersPiece } from '#runtime/app/requests/pipeline-requests.js';
+import type { LettersPiece, ShownLetter } from '#runtime/app/requests/pipeline-requests.js';
 import { ask, stream, TypedJson, wordsOf } from './api.js';
 import { KeyLink } from './key-search.js';
 import { useSettled } from './requests.js';
@@ -56,7 +55,7 @@ export function LettersView({ dashboard, params }: ViewProps): JSX.Element {
 /** @param children  more fields for the filter's row */
 export function Letters({ pipeline, children }: { pipeline: string; children?: ComponentChildren }): JSX.Element {
   const [filter, setFilter] = useState(EVERYTHING);
-  const [letters, setLetters] = useState<readonly DeadLetter[] | null>(null);
+  const [letters, setLetters] = useState<readonly ShownLetter[] | null>(null);
   const [matched, setMatched] = useState(0);
   const [problem, setProblem] = useState<string | null>(null);
   const [refreshes, setRefreshes] = useState(0);
@@ -65,11 +64,11 @@ export function Letters({ pipeline, children }: { pipeline: string; children?: C
   useEffect(() => {
     const ending = new AbortController();
     const read = async (): Promise<void> => {
-      const found: DeadLetter[] = [];
+      const found: ShownLetter[] = [];
       const question = { pipeline, filter: JSON.parse(text), limit: SHOWN };
       for await (const piece of stream<LettersPiece>('letters.list', question, ending.signal)) {
         if (piece.type === 'report') setMatched(piece.matched);
-        else found.push(piece.letter);
+        else found.push({ ...piece.letter, detail: piece.detail });
       }
       setLetters(found);
       setProblem(null);
@@ -175,7 +174,7 @@ function Bulk({ pipeline, filter, count, onDone }: BulkProps): JSX.Element {
   );
 }
 
-function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDone: () => void }): JSX.Element {
+function Letter({ letter, onDone }: { readonly letter: ShownLetter; readonly onDone: () => void }): JSX.Element {
   const { pipeline, event, cause, attempts, time } = letter;
   const [draft, setDraft] = useState<string | null>(null);
   const fields: Partial<Record<string, unknown>> = typeof event === 'object' && event !== null ? { ...event } : {};
@@ -190,8 +189,7 @@ function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDo
     <details>
       <summary>
         <When ms={Date.parse(time)} /> <b>{String(fields.type ?? 'no event')}</b>{' '}
-        <span>{String(fields.partitionkey ?? '')}</span>{' '}
-        <span class="problem">{cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '')}</span>
+        <span>{String(fields.partitionkey ?? '')}</span> <span class="problem">{letter.detail ?? cause.message}</span>
       </summary>
       <p>
         {cause.plugin} failed in {cause.hook}, after {attempts} {attempts === 1 ? 'attempt' : 'attempts'}.{' '}

@@ -201,3 +201,8 @@ export interface ParkedEvent extends ParkedKey {
   readonly pipeline: string;
   readonly topic: string;
 }
+
+/** The stall of a pipeline whose generator has failed. */
+export function generatorStall(problem: string | null): Stall {
+  return { cause: 'source-failed', detail: `its generator has failed: ${problem}` };
+}

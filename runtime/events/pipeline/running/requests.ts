@@ -28,6 +28,7 @@ import {
   withDigest,
 } from '../../../../core/events/results/reply.ts';
 import { counterIn } from '../../../../core/events/results/request-ids.ts';
+import { notPipelineOfTopic } from '../../../../core/events/results/unknown-pipeline.ts';
 import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
 import { addressInId } from '../../../../core/events/task-requests/task-reply.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
@@ -127,7 +128,7 @@ export class Requests {
     if (found !== undefined) return found;
     const names = handling.map(({ config }) => config.name).join(', ');
     if (handling.length === 0) throw new RangeError(`no pipeline handles topic ${topic}, so nothing can reply`);
-    if (wanted !== undefined) throw new RangeError(`pipeline ${wanted} does not handle topic ${topic} (${names} do)`);
+    if (wanted !== undefined) throw notPipelineOfTopic(wanted, topic, `${names} do`);
     throw new RangeError(`several pipelines handle topic ${topic} (${names}): choose one with the option pipeline`);
   }
 

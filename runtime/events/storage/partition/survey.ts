@@ -15,7 +15,7 @@ import {
 } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import type { SyncedEnd } from '../../../../core/events/log/partition/synced-end.ts';
 import { type AbortedTransaction, decodeAborted } from '../../../../core/events/log/partition/transactions.ts';
-import { FILE_MISSING, FILE_SHORT, type Loss, lossIn } from '../../../../core/events/records/loss.ts';
+import { type Damage, FILE_MISSING, FILE_SHORT, type Loss, lossIn } from '../../../../core/events/records/loss.ts';
 import { BatchScan, type FoundBatch } from './batch-scan.ts';
 import type { PartitionFiles } from './partition-files.ts';
 
@@ -123,7 +123,7 @@ export function readAborted(files: PartitionFiles, { baseOffset, facts }: FoundS
 
 export type SegmentPart =
   | FoundBatch
-  | { readonly type: 'loss'; readonly loss: Loss; readonly resumeAt: number }
+  | { readonly type: 'loss'; readonly loss: Loss; readonly damage: Damage; readonly resumeAt: number }
   /** The rest of the file, which is not known to have been synced. It may be zeros that were reserved. */
   | { readonly type: 'tail'; readonly position: number };
 
@@ -168,8 +168,9 @@ export function* partsOf(
       }
       const next = isOpenEnded ? (resumesAt ?? endOffset) : Math.min(resumesAt ?? endOffset, endOffset);
       const reason = isMissing ? FILE_MISSING : (found?.reason ?? FILE_SHORT);
+      const damage = { position, reason };
       if (next > first)
-        yield { type: 'loss', loss: lossIn(path, { position, reason }, { first, next }), resumeAt: scan.position };
+        yield { type: 'loss', loss: lossIn(path, damage, { first, next }), damage, resumeAt: scan.position };
       first = next;
     }
   } finally {

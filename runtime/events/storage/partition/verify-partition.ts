@@ -7,6 +7,7 @@ import { checksumOfFiles, decodeCheckpoint } from '../../../../core/events/log/p
 import { SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
 import { decodeSyncedEnd } from '../../../../core/events/log/partition/synced-end.ts';
 import type { Loss } from '../../../../core/events/records/loss.ts';
+import { describeLoss } from '../../../../core/events/records/loss.ts';
 import { OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
 import { readMarker } from '../../../../core/events/records/transaction-marker.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
@@ -120,7 +121,7 @@ function* checkSegment(
       if (isAbort(part, context.open)) aborts.push(part.header.baseOffset);
     } else if (part.type === 'loss') {
       context.open.clear();
-      const problem = part.loss.message.replace(`segment ${path}`, 'it');
+      const problem = describeLoss('it', part.damage, part.loss);
       const harmless = whyHarmless(
         part.loss,
         files.accepted,

@@ -12,6 +12,7 @@ import type { ParkedSelection } from '../../../../../core/events/scheduling/sche
 import { NO_WORK, sumWork } from '../../../../../core/events/scheduling/work.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import type { FlowState, ParkedEvent, PipelineStatus, SinkStatus } from '../../base/pipeline-status.ts';
+import { generatorStall } from '../../base/pipeline-status.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
@@ -376,10 +377,7 @@ export class Pipeline {
   status(): PipelineStatus {
     const condition = this.#source?.condition ?? { generator: 'no generator', generatorProblem: null };
     const sink = this.#sink?.status() ?? NO_SINK;
-    const failed = {
-      cause: 'source-failed',
-      detail: `its generator has failed: ${condition.generatorProblem}`,
-    } as const;
+    const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
     const held =
       problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);

@@ -5,6 +5,7 @@
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../../core/events/envelope/envelope.ts';
 import { RequestError, type RequestOptions } from '../../../../../core/events/results/reply.ts';
+import { noSuchPipeline } from '../../../../../core/events/results/unknown-pipeline.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../../core/hooks/tree-access.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
@@ -250,7 +251,7 @@ export class RunningPipelines {
       renamed === undefined
         ? `pipelines: ${[...this.byName.keys()].join(', ') || 'none'}`
         : `it is now called ${renamed.name}`;
-    return new RangeError(`there is no pipeline ${name} (${hint})`);
+    return noSuchPipeline(name, hint);
   }
 }
 
