@@ -240,7 +240,7 @@ crash('a crash at every single step of one life, and one at every step of the re
     await world.restart();
     await world.check(`step ${at}`);
     await world.log.close();
-    if (isOver) break;
+    if (isOver) return assert.ok(at > 25, `the life has only ${at} steps`);
     assert.ok(at < 2000, 'the life ends');
   }
 });

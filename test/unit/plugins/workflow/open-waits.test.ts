@@ -47,6 +47,7 @@ t('the oldest event that any wait matches goes to the oldest such wait', () => {
     const random = seededChance(seed);
     const pick = <Item>(items: readonly Item[]) => items[Math.floor(random() * items.length)];
     const { run, waits, wait, end, take, send } = open();
+    let pairs = 0;
     for (let round = 0; round < 150; round += 1) {
       pick([wait, send])?.(random() < 0.8 ? 'a' : 'b', pick(DATA) ?? {});
       const expired = pick([...waits]);
@@ -60,7 +61,9 @@ t('the oldest event that any wait matches goes to the oldest such wait', () => {
       });
       const found = take();
       assert.ok(found?.wait === expected?.wait && found?.event === expected?.event, `SEED=${seed}`);
+      if (found !== undefined) pairs += 1;
     }
+    assert.ok(pairs > 0, `SEED=${seed}: no wait took an event`);
   }
 });
 

@@ -101,7 +101,9 @@ windows('late events amend a closed window within lateMs, and then go to the lat
 
 windows('expired windows leave nothing in the state', async () => {
   const bench = await operatorBench(window, { tumbling: { sizeMs: 1000 }, lateMs: 1000 });
-  for (let n = 0; n < 200; n += 1) bench.feed(at(n, 1, `k${n % 10}`));
+  let emitted = 0;
+  for (let n = 0; n < 200; n += 1) emitted += bench.feed(at(n, 1, `k${n % 10}`)).length;
+  assert.ok(emitted >= 198, `${emitted} windows`);
   assert.ok(bench.state.size <= 4, `${bench.state.size} entries`);
 });
 

@@ -15,6 +15,7 @@ t('a closed ensemble leaves no handle that keeps the process alive', async () =>
   const before = heldOpen();
   const ensembles = await Promise.all([startTestEnsemble({ replicas: 1 }), startTestEnsemble({ inMemory: false })]);
   for (const ensemble of ensembles) await ensemble.client().create('/somewhere');
+  assert.is.not(heldOpen(), before);
   await ensembles[1].kill('leader');
   await Promise.all(ensembles.map((ensemble) => ensemble.close()));
   await eventually(() => heldOpen() === before);

@@ -109,6 +109,7 @@ t(
 t('an end in order syncs the segments, and leaves no journal', async () => {
   const { files, synced } = new WatchedDisk();
   const { world } = await journaled(files);
+  assert.ok(files.list(JOURNALS).length > 0);
   await world.log.close();
   await eventually(() => files.list(JOURNALS).length === 0);
   assert.is(synced.log, 16);

@@ -144,7 +144,9 @@ t('any text can be a transactional id, and has a znode of its own', () => {
 });
 
 t('whatever clients ask for in whatever order, an identity has one user, and a decision stands', () => {
-  for (const seed of seedsToPlay(100)) new World(seed).run();
+  const seeds = seedsToPlay(100);
+  const outcomes = new Set(seeds.flatMap((seed) => [...new World(seed).run()]));
+  if (seeds.length >= 100) assert.equal([...outcomes].sort(), ['aborted', 'committed', 'ongoing']);
 });
 
 /** Instances of a producer that overtake each other, while answers get lost and the coordinator restarts. */
@@ -159,12 +161,14 @@ class World {
   /** What a partition has to end with, from the decision on. */
   #decided: 'committed' | 'aborted' | null = null;
   #expectedOffsets = new Map<number, number>();
+  readonly #outcomes = new Set<string>();
 
   constructor(seed: number) {
     this.#prng = new Prng(seed);
   }
 
-  run(): void {
+  /** @returns the outcomes that partitions were told */
+  run(): ReadonlySet<string> {
     for (let step = 0; step < 60; step += 1) {
       this.#nowMs += 1;
       try {
@@ -174,6 +178,7 @@ class World {
       }
       this.#check();
     }
+    return this.#outcomes;
   }
 
   #step(instance: number): void {
@@ -238,6 +243,7 @@ class World {
     for (const partition of known.partitions.get('t') ?? []) {
       const outcome = outcomeIn(known, { ...known, topic: 't', partition });
       assert.is(outcome, this.#decided ?? 'ongoing');
+      this.#outcomes.add(outcome);
     }
     assert.is(outcomeIn(known, { ...known, topic: 'other', partition: 0 }), 'aborted');
   }

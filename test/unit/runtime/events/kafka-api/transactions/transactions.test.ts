@@ -248,7 +248,7 @@ t('an aborted transaction leaves no offsets', async () => {
   const client = world.client();
   await client.init();
   await client.addGroup();
-  await client.commitOffset(1, 17);
+  assert.is(await client.commitOffset(1, 17), 0);
   assert.is(await client.end(false), 0);
   assert.is(await world.tree.read('/offset-1'), null);
   assert.equal(world.markers, []);
@@ -350,11 +350,14 @@ t('an invalid znode is reported to those who use its id, and to nobody else', as
 });
 
 t('lost answers, restarts and a second instance never commit offsets twice or by halves', async () => {
-  for (const seed of seedsToPlay(12)) await playSeed(seed);
+  const seeds = seedsToPlay(12);
+  let commits = 0;
+  for (const seed of seeds) commits += await playSeed(seed);
+  if (seeds.length > 1) assert.ok(commits >= seeds.length, `only ${commits} transactions were committed`);
 });
 
-/** Each commit moves both offsets from n to n + 1, by clients that read them first. */
-async function playSeed(seed: number): Promise<void> {
+/** Each commit moves both offsets from n to n + 1, by clients that read them first. @returns the number of commits */
+async function playSeed(seed: number): Promise<number> {
   const chaos = new World(seed);
   const prng = new Prng(seed);
   chaos.tree.faultOf = () => (prng.chance(0.2) ? prng.pick(['request lost', 'reply lost'] as const) : 'none');
@@ -363,42 +366,46 @@ async function playSeed(seed: number): Promise<void> {
   try {
     for (let round = 0; round < 12; round += 1) {
       const client = prng.pick(clients);
-      const work = transact(chaos, client, { value: committed + 1, isCommit: prng.chance(0.7) });
+      const isCommit = prng.chance(0.7);
+      const work = transact(chaos, client, { value: committed + 1, isCommit });
       const ending = settled(chaos, work);
       if (prng.chance(0.15)) chaos.restart();
-      await ending;
+      const isConfirmed = await ending;
       // What was decided shows in the tree, whatever the client has heard.
       const [a, b] = [0, 1].map((partition) => textOf(chaos, partition));
       assert.is(a, b, `seed ${seed}: the offsets differ`);
       assert.ok(a === committed || a === committed + 1, `seed ${seed}: ${a} after ${committed}`);
+      if (isConfirmed) assert.is(a, committed + Number(isCommit), `seed ${seed}: the confirmed end of round ${round}`);
       committed = a ?? 0;
     }
+    return committed;
   } finally {
     chaos.close();
   }
 }
 
+/** @returns whether the coordinator has confirmed the commit or the abort */
 async function transact(
   chaos: World,
   client: Client,
   { value, isCommit }: { value: number; isCommit: boolean },
-): Promise<void> {
+): Promise<boolean> {
   if (client.producerId < 0 || chaos.random() < 0.3) await client.init();
   if ((await client.add(0)).some((code) => code !== 0)) {
     await client.init();
-    return;
+    return false;
   }
-  if ((await client.addGroup()) !== 0) return;
-  for (const partition of [0, 1]) if ((await client.commitOffset(partition, value)) !== 0) return;
-  await client.end(isCommit);
+  if ((await client.addGroup()) !== 0) return false;
+  for (const partition of [0, 1]) if ((await client.commitOffset(partition, value)) !== 0) return false;
+  return (await client.end(isCommit)) === 0;
 }
 
 /** Lets time pass until the work is over: lost answers are asked for again after a pause. */
-async function settled(chaos: World, work: Promise<void>): Promise<void> {
+async function settled(chaos: World, work: Promise<boolean>): Promise<boolean> {
   let isOver = false;
-  const watched = work.catch(() => {}).finally(() => (isOver = true)); // a crash ends it
+  const watched = work.catch(() => false).finally(() => (isOver = true)); // a crash ends it
   while (!isOver) await chaos.clock.advance(100);
-  await watched;
+  return await watched;
 }
 
 function textOf(chaos: World, partition: number): number {

@@ -210,11 +210,13 @@ async function runSeed(seed: number): Promise<void> {
   world.znodes.beforeCommit = () => {
     if (chance() < 0.1) world.to.disturb();
   };
-  let applied = 0;
+  let [valid, applied] = [0, 0];
   const running: Promise<unknown>[] = [];
   for (let id = 0; id < 30; id += 1) {
+    const isBroken = chance() < 0.1;
+    if (!isBroken) valid += 1;
     running.push(
-      handleNext(world, chance() < 0.1 ? add(1, '/broken') : add(1)).then(
+      handleNext(world, isBroken ? add(1, '/broken') : add(1)).then(
         () => {
           applied += 1;
         },
@@ -224,6 +226,7 @@ async function runSeed(seed: number): Promise<void> {
     if (chance() < 0.3) await Promise.all(running);
   }
   await Promise.all(running);
+  assert.is(applied, valid, `seed ${seed}: only the broken effects fail`);
   const { count } = (world.znodes.json('/count') ?? { count: 0 }) as { readonly count: number };
   const { offset, beyond } = world.znodes.json('/model/groups/p/from/0') as {
     readonly offset: number;

@@ -44,9 +44,18 @@ deadline('a plugin that hangs in its drain hook is reported, and the others are 
 
 deadline('a hook that ends in time leaves no timer behind', async () => {
   const { clock, hooks } = table();
+  const timers: AbortSignal[] = [];
+  const wait = clock.wait.bind(clock);
+  clock.wait = (ms, signal) => {
+    timers.push(signal);
+    return wait(ms, signal);
+  };
   hooks.tapsFor('quick').init.tap(async () => {});
   await hooks.run('init', { pipelines: [] });
-  await clock.advance(60_000);
+  assert.equal(
+    timers.map(({ aborted }) => aborted),
+    [true],
+  );
 });
 
 deadline('health is what plugins report; a throw or a timeout counts as failing', async () => {
