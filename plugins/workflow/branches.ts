@@ -77,7 +77,7 @@ export async function race(replay: Replay, given: Readonly<Record<string, () => 
   });
   if (!('error' in outcome && isBug(replay, outcome.error))) await closing;
   if ('error' in outcome) throw outcome.error;
-  // The signature in `FullContext` says what it is.
+  // `FullContext.race` declares the result's type.
   return { winner, value: outcome.value } as never;
 }
 

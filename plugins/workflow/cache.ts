@@ -2,7 +2,7 @@
  * The runs that a thread keeps in memory, each with its suspended function.
  *
  * A turn uses a cached run only if that has the token of the key's state. After a refused commit, a repair, or a time in another
- * process, it has not, and is read and replayed again.
+ * process, the tokens differ, so the run is read and replayed again.
  */
 
 import { type CacheAccount, type Entries, SerialQueue } from '../../core/hooks/index.ts';
@@ -13,7 +13,7 @@ import { startReplay } from './start-replay.ts';
 import { heapBytesOf } from './values.ts';
 import { upgrade } from './view.ts';
 
-/** Only so many steps are searched for strings, because a run is weighed at each of its turns. */
+/** The size estimate looks for strings in at most this many steps, because it runs at every turn. */
 const WEIGHED_STEPS_MAX = 32;
 
 export class CachedRun {
@@ -23,9 +23,9 @@ export class CachedRun {
   replay: Replay | null = null;
   /** An event of another trace has started the replay, so its async context is wrong for steps. */
   isInOtherTrace = false;
-  /** While it is undone: the steps that remain, the next one last. */
+  /** While the run is being undone: the remaining steps, with the next one last. */
   toUndo: StoredStep[] | null = null;
-  /** Of the state that it equals. Null during a turn, and after one that has thrown. */
+  /** The token of the stored state that this copy matches. Null during a turn, and after a turn that has thrown. */
   token: string | null = null;
   readonly #queue = new SerialQueue();
 
@@ -54,7 +54,7 @@ export interface RunningAttempt {
 export class RunCache {
   readonly #servicesOf: (key: string) => RunServices;
   readonly #runs = new Map<string, CachedRun>();
-  /** By key and token: the reads that tasks share after a restart. */
+  /** Reads in progress, by token and key. After a restart, the tasks of a run share one read. */
   readonly #reads = new Map<string, Promise<CachedRun>>();
   readonly #running = new Map<string, Set<RunningAttempt>>();
   readonly #account: CacheAccount | undefined;
@@ -76,7 +76,7 @@ export class RunCache {
     return new CachedRun('steps' in state ? upgrade(state) : new Run(state, await entries.list()), services);
   }
 
-  /** A task's state is the committed one, and the entries may be ahead of it. So what it reads has no token, and serves no turn. */
+  /** A task may read entries that are newer than its state. So a run that is loaded here gets no token, and no turn reuses it. */
   async forTask(key: string, state: RunHead, entries: Entries): Promise<CachedRun> {
     const cached = this.#runs.get(key);
     if (cached !== undefined && (cached.run.hasWritten(state) || cached.run.head.token === state.token)) return cached;

@@ -17,7 +17,7 @@ export const COMMANDS = {
 export interface Conditions {
   readonly status?: WorkflowRun['status'] | undefined;
   readonly keepRunning?: boolean | undefined;
-  /** Where the partitions ended when a cancel of many runs began. It spares the starts from there on. */
+  /** The partitions' end offsets when a bulk cancel began. Runs that were started after them are not cancelled. */
   readonly ends?: Readonly<Record<string, number>> | undefined;
 }
 
@@ -27,7 +27,7 @@ export function isCommand({ type }: CloudEvent): boolean {
 
 /**
  * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
- * The request after it has the same in `unless`, and so acts only for a worker that does not know this name, as during a rename.
+ * The request that follows it has that name in `unless`, so it acts only if the worker does not know the name, as during a rename.
  */
 export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
   const { to, unless } = propertiesOf(event.data);
@@ -39,7 +39,7 @@ export function cancelText(type: string | undefined): string {
   return `the run was cancelled${type === undefined ? '' : ` by event ${JSON.stringify(type)}`}`;
 }
 
-/** Whether a retry would continue it once it has failed. Until then, it has to keep what it is sent. */
+/** Whether the run has failed, or is failing, and a retry could continue it. Such a run must keep the events that it gets. */
 export function isFailedForNow({ status, undoing, version, isJob }: RunHead | WorkflowRun): boolean {
   return (undoing ?? status) === 'failed' && (version === undefined || isJob === true);
 }

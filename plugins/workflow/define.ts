@@ -148,7 +148,7 @@ export function pluginOf<Topic extends TopicRef, Options, Input extends Standard
   });
   const handler = defineHandler<Options>({
     name,
-    // Only its name: the schema is for the start event alone.
+    // Only the topic's name, because its schema applies to the start event alone.
     topic: typeof topic === 'object' ? topic.name : (topic ?? name),
     concurrency,
     limits,

@@ -7,7 +7,7 @@ import type { Turn } from './turn.ts';
 import { copyOf } from './values.ts';
 
 const RUNNING_MAX = 10_000;
-/** Lower, because the run may never start. */
+/** The limits for a key without a run. They are lower, because the run may never start. */
 const NOT_STARTED_MAX = { events: 100, bytes: 4_000_000 } as const;
 /** A cancel can overtake its start. A much older one was meant for something else. */
 const CANCEL_KEEP_MS = 3_600_000;
@@ -29,7 +29,7 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   if (!run.early.has(early.number) || (run.early.size <= max.events && run.head.bytes <= max.bytes)) return;
   run.removeEarly(early);
   turn.cached.replay?.waiting.forget(early);
-  // Otherwise each further event of a flood would read the whole run again.
+  // Keeps the cached run valid. Otherwise each refused event of a flood would load the whole run again.
   if (!run.hasChanges && !run.head.stuck && !run.head.undoing) turn.cached.token = run.head.token;
   throw new UsageError(
     `no waitFor has asked for event ${type}, and this key keeps at most ${max.events} early events and ${max.bytes} bytes: redrive it once the run waits`,
@@ -46,7 +46,7 @@ function limitsOf({ head }: Run): { readonly events: number; readonly bytes: num
   return head.status !== 'not-started' ? { events: RUNNING_MAX, bytes: RUN_MAX.bytes } : NOT_STARTED_MAX;
 }
 
-/** For a key without a run. Sets the timer for the next one. */
+/** Drops the expired events of a key without a run, and sets a timer for the next expiry. */
 export function expireEarlyEvents(turn: Turn): void {
   const { run, timers } = turn;
   const { cancelOn, keepMs } = turn.cached.services.workflow;

@@ -40,7 +40,7 @@ export function stackOf(error: unknown): string | undefined {
 export function stepErrorOf(record: StepRecord): StepError<string | number> {
   const { name: step, error, code, cause } = record;
   const made = new StepError(`${labelOf(record)} failed: ${error}`, { step, code, cause: cause && errorOf(cause) });
-  // Its own frames are only those of the replay.
+  // Uses the stored stack, because the new error's own stack shows only the replay.
   return Object.assign(made, record.stack && { stack: `StepError: ${made.message}\nCaused by: ${record.stack}` });
 }
 

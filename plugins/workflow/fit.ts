@@ -1,14 +1,14 @@
 /**
  * Whether today's code still fits a run with a `version` (E332).
  *
- * Each commit notes up to which outcome `run` has continued, and records all that it had asked for by then. So the same code, replayed
+ * Each commit stores the last outcome that `run` has consumed, and a record for each request up to then. So the same code, replayed
  * up to there, asks for exactly those records. Beyond that point any code fits, which lets a deploy change a run's future.
  */
 
 import type { Replay } from './replay.ts';
 import { labelOf } from './run-state.ts';
 
-/** Call it after recording requests. Those that a full commit has put off may lack their records in a replay. */
+/** Call it after recording requests. It also notes where a full commit has postponed records, so that a replay does not expect them. */
 export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: Replay): void {
   if (run.isVersioned) run.head.consumed = { upTo, putOffAfter: putOff?.askedAfter };
 }

@@ -214,7 +214,7 @@ export class WorkflowHandler {
     const result = await this.#turn(call, async (turn) => {
       const { run } = turn;
       const isCancel = timer?.name === 'cancel';
-      // It is committed alone, so a cancel can undo the step. The timer then meets the same failure.
+      // Commits only the task's outcome, so that a cancel can undo the step. The run's next timer then hits the same failure.
       if (task !== undefined) this.#recordOutcome(turn, task);
       else if (isCancel) cancelRun(turn, cancelText(undefined), propertiesOf(timer.data));
       else if (run.isVersioned) turn.hold(error, 'its next commit has failed');
@@ -231,7 +231,7 @@ export class WorkflowHandler {
   }
 
   /**
-   * If only its commit was refused, the event is committed alone, and the timer then meets the same failure. As a dead letter, an
+   * If only the commit was refused, this commits just the event, and the next timer hits the same failure. As a dead letter, an
    * approval would miss its deadline, a cancel would let the run continue, and a child's start would undo its parent.
    */
   async #onFailedEvent(call: Call, error: unknown): Promise<TypedResult & { handled?: boolean }> {
@@ -295,7 +295,7 @@ export class WorkflowHandler {
   }
 
   #dropStaleReplay(cached: CachedRun, caller: 'same trace' | 'other trace'): void {
-    // Only this replay can tell that `run` has awaited something else.
+    // Keeps the replay, because only it can tell whether `run` has awaited something that is not a step.
     if (cached.replay?.suspicion || cached.replay?.hasStrayed) return;
     const isTested = this.#context.clock.isVirtual && cached.run.steps.size <= TEST_REPLAY_STEPS_MAX;
     if (isTested || (cached.isInOtherTrace && caller === 'same trace')) cached.replay = null;

@@ -17,13 +17,13 @@ export function isExhaustedJob(run: Run): boolean {
   return run.head.status === 'failed' && stepOfJob(run)?.isExhausted === true;
 }
 
-/** Its error is that of your code, without the step around it. */
+/** A job fails with the error that its code has thrown, and not with a `StepError`. */
 export function failureOfJob(run: Run): Partial<RunHead> | undefined {
   const { error, stack, code, cause } = stepOfJob(run) ?? {};
   return error === undefined ? undefined : { error, stack, failure: { name: 'Error', message: error, code, cause } };
 }
 
-/** Its step keeps its id and its checkpoint. */
+/** Prepares a failed job for a retry. Its step keeps its id and its checkpoint. */
 export function resetJob(run: Run): void {
   const step = stepOfJob(run);
   if (step !== undefined) run.begin(step);

@@ -18,12 +18,12 @@ export class Mailbox<Wait> {
   readonly events = new Set<StoredEvent>();
 }
 
-/** For all waits that match on the same fields. */
+/** The mailboxes of all waits that match on the same fields. */
 interface Index<Wait> {
   readonly fields: readonly string[];
   /** By the type and the values of those fields. */
   readonly mailboxes: Map<string, Mailbox<Wait>>;
-  /** It has the early events below this number. */
+  /** The number of the first early event that is not indexed yet. */
   from: number;
 }
 
@@ -41,7 +41,7 @@ export class OpenWaits<Wait> {
   readonly #ranks = new Map<Wait, number>();
   readonly #deadlines = new SortedQueue<{ readonly wait: Wait; readonly atMs: number }>((a, b) => a.atMs - b.atMs);
   readonly #pairs = new SortedQueue<Pair<Wait>>((a, b) => a.event.number - b.event.number || a.rank - b.rank);
-  /** The mailboxes that have a pair there. It may be outdated, and the new one is then never an earlier one. */
+  /** The mailboxes with a queued pair. That pair may be outdated, but its replacement never sorts before it. */
   readonly #paired = new Set<Mailbox<Wait>>();
   readonly #indexes = new Map<string, Index<Wait>>();
   #added = 0;

@@ -76,7 +76,7 @@ export abstract class Request implements StepName {
     return this.replay.run.steps.get(this.id);
   }
 
-  /** Its count among the requests with its name. @param before  the latest of those */
+  /** Numbers the requests that share a name. Undefined for the first. @param before  the previous request with this name */
   nthAfter(before: Request | undefined): number | undefined {
     return before && (before.nth ?? 1) + 1;
   }
@@ -108,13 +108,13 @@ export class Replay {
   readonly services: RunServices;
   /** How `run` has ended; null while it waits. */
   outcome: Outcome | null = null;
-  /** It ends the replay, and `run` cannot catch it. */
+  /** A wrong use of the context. It ends the replay, and `run` cannot catch it. */
   misuse: UsageError | null = null;
   /** Why the code does not fit the run's records: see fit.ts. */
   misfit: string | null = null;
-  /** `run` has continued by itself, so it has awaited something else. */
+  /** `run` has continued without an outcome, so it has awaited something other than a step. */
   hasStrayed = false;
-  /** Set while it may be doing that: since which outcome, and how often the run has woken to look. */
+  /** Set while `run` may be in such an `await`: the last outcome before it, and the number of checks so far. */
   suspicion: { readonly after: number; looks: number } | null = null;
   /** The highest order of the records that `run` has continued from. */
   settledUpTo = 0;
@@ -139,9 +139,9 @@ export class Replay {
   isRepeating = false;
   /** Whether it has continued from an outcome that was new. */
   hasProgressed = false;
-  /** Requests with a place in the order. */
+  /** The requests to settle, sorted by the `order` of their records. */
   readonly #ended = new SortedQueue<{ readonly request: Request; readonly order: number }>(byOrder);
-  /** By the id of the first with its name. */
+  /** The latest request of each name, by the id of the first one. */
   readonly #latest = new Map<string, Request>();
   #isRunning = false;
   #continued = 0;
@@ -158,7 +158,7 @@ export class Replay {
     return this.#ended.peek()?.request.record?.keepsOrder === true;
   }
 
-  /** With its schema's output as its data. */
+  /** The event that started the run, with the output of the `input` schema as its data. */
   async startingEvent(): Promise<CloudEvent> {
     const { start } = this.run;
     if (start === undefined) throw new UsageError('the run has no starting event: delete its state, or repair it');
@@ -224,7 +224,7 @@ export class Replay {
     return this.#isRunning && this.misuse === null;
   }
 
-  /** Whether an outcome has continued `run`. If something else has, the run stops at its next turn. */
+  /** Whether `run` is executing because of an outcome. If a plain `await` has resumed it, the run stops at its next turn. */
   isOnTime(): boolean {
     if (this.#isRunning || this.misuse !== null || this.outcome !== null) return this.#isRunning;
     this.hasStrayed = true;

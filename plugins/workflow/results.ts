@@ -49,7 +49,7 @@ export async function askForResult(
   if (!waits) reply(turn, to, outcome);
 }
 
-/** Otherwise its caller would get the result of the run that it should have replaced. */
+/** Records that a start became a dead letter. Otherwise its caller would get the result of the previous run. */
 export function noteDeadStart({ head }: Run, error: unknown): void {
   head.deadStart = messageOf(error).slice(0, ERROR_CHARS_MAX);
 }

@@ -66,19 +66,19 @@ export interface RunHead
     | undefined;
   /** With `restart`: why the key's latest start is a dead letter. */
   deadStart?: string | undefined;
-  /** For a job: the handler that would know if it had begun. */
+  /** For a job: the handler instance that queued it. Only that instance knows whether the job has begun. */
   queuedBy?: string;
-  /** Differs after each commit. A cached run is used only if it has the same. */
+  /** Changes with each commit. A cached run is used only if its token matches. */
   token: string;
   /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
   cause?: string;
   /** The last number that a step or an event was given. */
   order: number;
-  /** Of its results and early events. */
+  /** The size of the run's results and early events. */
   bytes: number;
   stepCount?: number | undefined;
   earlyCount?: number | undefined;
-  /** From then on, nothing is undone. */
+  /** `run` has returned, so nothing will be undone. */
   hasReturned?: true;
   /** A cancel waits for running steps, whose results still reach `run`. */
   isCancelling?: true;
@@ -117,16 +117,16 @@ export interface StoredStep extends StepRecord, TaskOwner {
   arrival?: Pick<StoredEvent, 'number' | 'storedAtMs'>;
   /** For a call: the event that cancels the child. */
   cancel?: EmittedEvent;
-  /** That event is sent. */
+  /** The event that cancels the child has been sent. */
   isCancelled?: true;
   abortOnCancel?: true;
   /** Set once the run is ending: the attempt that may still finish, or 0 if the task is aborted. */
   lastAttempt?: number;
-  /** The run's `retries` when it used up its attempts. So one change of the head releases any number of steps. */
+  /** The run's `retries` when this step used up its attempts. Raising `retries` thus releases all held steps in one write. */
   heldIn?: number | undefined;
   /** It is abandoned, and was never started or has thrown in every attempt. */
   hasNoEffect?: true;
-  /** Of its last task. */
+  /** The checkpoint of the step's last task. */
   checkpoint?: unknown;
   /** For a call: how often it was sent before with the same idempotency key. */
   repeat?: number | undefined;
@@ -191,7 +191,7 @@ export class Run {
   readonly early = new Map<number, StoredEvent>();
   /** The time of the current turn. */
   nowMs = 0;
-  /** Begins each token that this object gives out. */
+  /** The prefix of all tokens that this object creates. */
   readonly #series = randomUUID().slice(-12);
   #commits = 0;
   #committedOrder: number;
@@ -210,7 +210,7 @@ export class Run {
   constructor(head: RunHead, entries: readonly Entry[]) {
     this.head = head;
     this.#committedOrder = head.order;
-    // An entry's name says what this class has written there.
+    // The casts are safe, because an entry's name determines its type.
     for (const { name, value } of entries) {
       if (name === 'start') this.start = value as StoredStart;
       else if (name === 'result') this.result = value as Run['result'];

@@ -118,7 +118,7 @@ export class Runs<Data = unknown, Result = unknown> {
   readonly #definition: RunPlugin;
   readonly #pipeline: string;
   readonly #topic: string;
-  /** With the schema of `input`, so that wrong data fails at its caller. */
+  /** The topic with the schema of `input`, so that `start` rejects invalid data in the caller's process. */
   readonly #startTopic: TopicRef;
 
   /** @internal Use `runsOf`. */
@@ -157,7 +157,7 @@ export class Runs<Data = unknown, Result = unknown> {
     check('result', options, ['timeoutMs', 'signal']);
     const { timeoutMs = Infinity, signal } = options;
     const deadline = { leftMs: timeoutMs, signal };
-    // With 0 it does not wait for the run, but still has to ask.
+    // A timeout of 0 does not wait for the run, but still waits for the worker's response.
     let outcome = timeoutMs === 0 ? await this.#ask(key, undefined, { leftMs: WORKER_WAIT_MS, signal }) : undefined;
     while (outcome === undefined || outcome.status === 'open') {
       if (deadline.leftMs <= 0) throw await this.#timeoutError(key, timeoutMs, outcome);
@@ -184,7 +184,7 @@ export class Runs<Data = unknown, Result = unknown> {
   /** Emits what `get` returns, and then each change. */
   get$(key: string): Observable<WorkflowRun<Result> | undefined> {
     const source = this.#runtime.stateOf$<WorkflowRun<Result>>(this.#pipeline, key);
-    // With the runtime's own class, the threads of workflows need not load RxJS.
+    // Reuses the source's class, so that workflow threads need not load RxJS.
     return new (source.constructor as typeof Observable)((subscriber) =>
       source.subscribe({
         next: (run) => subscriber.next(started(run)),
@@ -284,7 +284,7 @@ export class Runs<Data = unknown, Result = unknown> {
     return this.#runtime.streamResponse(this.#pipeline, key, request, { untilStatus: ENDS });
   }
 
-  /** Takes its time from `deadline.leftMs`. @returns undefined if it has to ask again */
+  /** Subtracts the time that it waits from `deadline.leftMs`. @returns undefined if the caller has to ask again */
   async #ask(
     key: string,
     run: number | undefined,

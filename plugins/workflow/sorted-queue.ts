@@ -1,7 +1,7 @@
 /** A queue that gives out its lowest item first, and equal items in the order in which they came. */
 
 export class SortedQueue<Item> {
-  /** The next one last. */
+  /** In descending order, so the next item is last. */
   readonly #items: Item[] = [];
   readonly #compare: (a: Item, b: Item) => number;
 

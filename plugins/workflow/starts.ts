@@ -24,7 +24,7 @@ import { check, copyOf, sizeOf, writeOutput } from './values.ts';
 
 const CALLERS_MAX = 100;
 const STARTS_MAX = 100;
-/** They move to the next run in one commit. */
+/** How many events can wait for the key's next run. They must fit into one commit. */
 const NEXT_EVENTS_MAX = 20;
 const OTHER_DATA = 'the key already has a run with other data';
 
@@ -163,7 +163,7 @@ function refuse({ replies, cached }: Turn, { type }: CloudEvent, caller: string 
 
 function addCaller({ run, replies }: Turn, callers: string[], caller: string | null): void {
   if (caller === null || callers.push(caller) <= CALLERS_MAX) return;
-  // An error would undo the parent, which came first.
+  // Rejects the oldest caller, except a parent workflow, which the error would undo.
   const [to] = callers.splice(run.start?.event.workflowcall === undefined ? 0 : 1, 1);
   replies.push({ to, error: 'too many requests wait for this run: send yours again' });
 }

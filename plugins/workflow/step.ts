@@ -78,7 +78,7 @@ export class Step extends Request {
       return asStored(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
       if (!this.#isRetried(record, task, error)) throw this.replay.run.isVersioned ? marked(error) : error;
-      // For the record of a step that succeeds later. It is not worth a commit.
+      // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
       record.error = messageOf(error);
       if (isLast()) throw skipped(`it is not retried, because its run is ending: ${messageOf(error)}`);
       warn(`step ${record.name}`, `${label} failed, and is retried: ${messageOf(error)}`, error);
@@ -144,7 +144,7 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   if (error.code === SKIPPED || record.lastAttempt === 0)
     return void run.save(Object.assign(record, { attempts: attempts - 1 }));
   if (error.code === DECLARED) return run.end(record, 'failed', { attempts, ...failureOf(error.cause) });
-  // Its own work has succeeded if only its result is invalid, so a fallback would do that again.
+  // An invalid result holds the run: the step's work has succeeded, and a fallback would repeat it.
   const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.isJob || run.head.undoing);
   if (mayFail || !run.isVersioned) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });

@@ -38,7 +38,7 @@ import { undoNext } from './undo.ts';
 import { asStored, check } from './values.ts';
 import { endNextWait, hasFired } from './waits.ts';
 
-/** Of all replies in one commit. */
+/** The maximum size of all replies in one commit. */
 const REPLIES_CHARS_MAX = 26_000_000;
 const NAMED_MAX = 5;
 const DEFAULT_PRIORITY = 3;
@@ -48,14 +48,14 @@ export class Turn {
   readonly run: Run;
   readonly replies: LaterReply[] = [];
   readonly timers: Record<string, TimerSetting | null> = {};
-  /** Its data is the time that it was set for. So firing it early ends the wait that it belongs to, and no other. */
+  /** This turn's timer. Its data is the deadline that it was set for, so firing it early ends only that wait. */
   timer: Timer | undefined;
   event: StoredEvent | undefined;
-  /** It has replaced the key's run. */
+  /** Whether this turn has replaced the key's run. */
   hasReplaced = false;
   readonly #running: () => Iterable<RunningAttempt>;
   #wakeAtMs = Infinity;
-  /** Set if a deploy has dropped or renamed some of the pending steps: the others. */
+  /** The pending steps that `run` still asks for. Set only if a deploy has dropped or renamed others. */
   #awaited: ReadonlySet<StoredStep> | undefined;
 
   constructor(cached: CachedRun, running: () => Iterable<RunningAttempt>) {
@@ -147,7 +147,7 @@ export class Turn {
   /** Stops the whole run until a retry. @param why  says why a deploy is at fault */
   hold(error: unknown, why?: string): void {
     const { head, start, isVersioned } = this.run;
-    // An error would undo a parent.
+    // A parent workflow keeps waiting, because an error would undo it.
     const rejectsCallers = !isVersioned && why === undefined && start?.event.workflowcall === undefined;
     head.stuck = { error: [why, messageOf(error)].filter(Boolean).join(': '), stack: stackOf(error), rejectsCallers };
     if (isVersioned && this.run.result === undefined) delete head.hasReturned;
@@ -209,7 +209,7 @@ export class Turn {
       this.#awaited = new Set([...run.pending].filter((record) => replay.requests.has(idOf(record))));
   }
 
-  /** A bug on the way explains the missing steps better. */
+  /** If the replay has hit a bug, this reports the bug, which is the likelier cause of the missing steps. */
   #holdMisfit({ misuse, outcome, services }: Replay, misfit: string): void {
     const error = misuse ?? propertiesOf(outcome).error;
     const isNewer = (this.run.head.version ?? 0) > (services.workflow.version ?? 0);
@@ -388,7 +388,7 @@ export class Turn {
     return !run.isFull;
   }
 
-  /** By step. */
+  /** The number of each running attempt, by step. */
   #runningAttempts(): ReadonlyMap<string, number> {
     return new Map(Array.from(this.#running(), ({ step, attempt }) => [step, attempt]));
   }

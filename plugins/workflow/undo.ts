@@ -35,7 +35,7 @@ export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boole
 export function endUndo(run: Run, record: StoredStep, { result, error, attempt }: TaskOutcome): void {
   record.undo = { status: 'pending', attempts: (record.undo?.attempts ?? 0) + attempt };
   if (error !== undefined) return failUndo(run, record, messageWithCauses(error), stackOf(error));
-  // `Step.undo` has returned them.
+  // The task's result is the events that `Step.undo` has returned.
   record.undo.events = result as EmittedEvent[];
   run.save(record);
 }
@@ -65,7 +65,7 @@ async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
 export async function findUndo(cached: CachedRun, record: StoredStep): Promise<Step | string> {
   const skipped = cached.run.isVersioned ? undefined : await skipTo(cached, record);
   const replay = await cached.replayed();
-  // Also beyond the step: its undo may use variables that `run` assigns later.
+  // Replays past the step too, because its undo may use variables that `run` assigns later.
   while (await replay.settleNext());
   return stepWithUndo(replay, record) ?? whyMissing(replay, record, skipped);
 }
@@ -84,7 +84,7 @@ function whyMissing(replay: Replay, record: StoredStep, skipped: Request | undef
   return `${missing} (${before}run threw: ${messageOf(outcome.error)}): deploy a run that reaches it`;
 }
 
-/** Whether the replay has reached this step, or all the others and so its position. What `run` throws then has not hidden the undo. */
+/** Whether the replay has reached this step or its position. If so, a later error in `run` cannot have hidden the undo. */
 function hasPassed({ run, requests }: Replay, record: StoredStep): boolean {
   if (requests.has(idOf(record))) return true;
   const others = [...run.steps.values()].filter((other) => other !== record);

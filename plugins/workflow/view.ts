@@ -28,7 +28,7 @@ import { issueInRun } from './run-schema.ts';
 import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from './run-state.ts';
 import { copyOf, heapBytesOf, sizeOf } from './values.ts';
 
-/** Characters that are shown: all of a run that one state could hold. */
+/** How many characters are shown. Any run that fits into one state is shown whole. */
 const SHOWN_MAX = { all: 256 * 1024, early: 64 * 1024 } as const;
 const PAGE_MAX = 16;
 const HEAD = [

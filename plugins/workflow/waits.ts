@@ -83,7 +83,7 @@ class Wait extends Request {
   readonly match: Match;
   readonly raced: RacedWait = new RacedWait(this);
   readonly #schema: WaitOptions['schema'];
-  /** The same for all waits of its type. */
+  /** Shared by all waits for this event type. */
   #counts: WaitCounts | undefined;
 
   constructor(replay: Replay, type: string, { timeoutMs, schema, match = {} }: WaitOptions) {

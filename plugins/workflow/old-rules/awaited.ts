@@ -24,10 +24,10 @@ export class PromiseUse {
   awaits = 0;
   joins = 0;
   losses = 0;
-  /** Its callbacks whose results nothing awaits. One may resolve another promise. */
+  /** How many of its `then` chains are not awaited. Their callbacks may still resolve another promise. */
   looseEnds = 0;
 
-  /** False again while it is awaited anew. */
+  /** Whether the promise has lost a race. It becomes false when `run` awaits the promise again. */
   get hasLost(): boolean {
     return !this.isReceived && this.losses > 0 && this.losses >= Math.max(this.awaits, this.joins);
   }

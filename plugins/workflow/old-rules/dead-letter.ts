@@ -9,7 +9,10 @@ export function stuckText({ error }: { readonly error: string }): string {
   return `${error}. Redrive its dead letter to continue`;
 }
 
-/** @throws NonRetryableError if the timer is to become the dead letter. Otherwise it is its redrive */
+/**
+ * Lets a redriven timer continue a stuck run.
+ * @throws NonRetryableError if the run has no dead letter yet, so that this timer becomes one
+ */
 export function passTimer(cached: CachedRun): void {
   const { head } = cached.run;
   if (head.stuck === undefined) return;

@@ -5,7 +5,7 @@ import { UsageError } from '../errors.ts';
 import type { Replay } from '../replay.ts';
 import { labelOf } from '../run-state.ts';
 
-/** What items of `map` have thrown, if the first did so at a point that the run had passed. */
+/** The errors of `map` items, kept only if the first item threw in code that had succeeded in an earlier replay. */
 const itemFaults = new WeakMap<Replay, Set<unknown>>();
 
 /** Says why new code is the cause of what `run` has thrown, if it is. */
@@ -30,7 +30,7 @@ export function noteItemError(replay: Replay, error: unknown): void {
   else itemFaults.set(replay, faults.add(error));
 }
 
-/** Whether `run` has stopped at a point that the run had passed. After new results and all recorded steps, a deploy has only reordered them. */
+/** Whether this replay has stopped in code that an earlier one got through. False if a deploy has only reordered the steps. */
 function isBehind({ isRepeating, hasProgressed, run, requests }: Replay): boolean {
   return isRepeating && !(hasProgressed && [...run.steps.keys()].every((id) => requests.has(id)));
 }

@@ -1,6 +1,6 @@
 /**
- * Waits that lose a `Promise.race`, which cannot close them as `race` does. Such a wait stays open, and passes its event on to the wait
- * that repeats it. awaited.ts notices the loss.
+ * Waits that lose a `Promise.race`, which cannot close them as `race` does. The loser stays open. If `run` waits for the same event
+ * again, as in a loop, the new wait "repeats" the loser, and gets the event that the loser takes. awaited.ts detects the loss.
  */
 
 import { UnsupportedError } from '../errors.ts';
@@ -16,11 +16,11 @@ export type SimilarWaits = Map<string, Set<RacedWait>>;
 
 export class RacedWait {
   readonly #wait: Wait;
-  /** The same for a wait that has lost a race, and those that repeat it. It holds the event that one of them has taken. */
+  /** A loser and its repeats share this mailbox, so an event that one of them takes reaches the others. */
   #shared = new Mailbox<Request>();
-  /** The wait that has lost a race, and whose event this one gets. */
+  /** The loser that this wait repeats. */
   #repeats: Wait | undefined;
-  /** The replay's `last` when a wait has last repeated this one. */
+  /** The value of `replay.last` when this wait was last repeated. It allows one repeat for each outcome. */
   #repeatedAfter: Request | undefined | null = null;
   readonly #calledAfter: Request | undefined;
 
@@ -42,7 +42,7 @@ export class RacedWait {
       if (other.hasLost) similar.delete(earlier);
       else if (lost !== undefined && earlier.#repeatedAfter !== replay.last && !this.#isInOtherItem(other)) {
         earlier.#repeatedAfter = replay.last;
-        // Without deadlines the two are one, so a long loop leaves no waits behind.
+        // Without timeouts, the open wait can be reused, so a long loop does not pile up waits.
         if (isOpen && (other.timeoutMs ?? wait.timeoutMs) === undefined) return other.promise;
         this.#shared = earlier.#shared;
         this.#repeats = lost;
@@ -81,7 +81,10 @@ export class RacedWait {
     this.#wait.replay.waiting.deliver(this.#shared, taken);
   }
 
-  /** The lost wait that a repeat of this one stands for. It may still take an event after this one has timed out. */
+  /**
+   * The loser that a new wait would repeat: this wait if it has lost a race. If this wait is a repeat that has timed out, it
+   * is the original loser, which can still take an event.
+   */
   get #lost(): Wait | undefined {
     const wait = this.#wait;
     if (wait.use.hasLost) return wait;
@@ -111,12 +114,12 @@ export class RacedWait {
   }
 }
 
-/** Whether its outcome cannot continue `run`. */
+/** Whether the request has lost a race and has no callbacks left, so that its outcome cannot continue `run`. */
 export function isUnheard({ use }: Request): boolean {
   return use.hasLost && use.looseEnds === 0;
 }
 
-/** Of the requests that `run` has left behind, those that may have lost a race are no mistake. */
+/** Filters out the open requests that may have lost a race, because leaving those open is not a mistake. */
 export function withoutLosers(replay: Replay, requests: readonly Request[]): Request[] {
   const wonAt = requests.length === 0 ? 0 : orderOfLastWinner(replay);
   // `waitFor(type).then(…)` listens for an event that need not come. A wait in `Promise.all` or a helper loses a race unnoticed.
@@ -125,7 +128,7 @@ export function withoutLosers(replay: Replay, requests: readonly Request[]): Req
   return requests.filter((request) => !mayStayOpen(request) && !request.use.hasLost);
 }
 
-/** Of the requests that may have won a race. */
+/** The highest `order` among the requests that may have won a race. */
 function orderOfLastWinner({ requests }: Replay): number {
   let last = 0;
   for (const { use, record } of requests.values()) if (use.isReceived) last = Math.max(last, record?.order ?? 0);

@@ -21,11 +21,11 @@ export async function skipTo(cached: CachedRun, record: StoredStep): Promise<Req
   return await replayUpTo(await cached.replayed(), record, failed.sort(byOrder).at(-1));
 }
 
-/** Steps without a result that are in the way resolve with `undefined`. @returns the last of those */
+/** Replays up to the record. Earlier steps without a result resolve with `undefined`. @returns the last skipped step */
 async function replayUpTo(replay: Replay, record: StoredStep, except?: StoredStep): Promise<Request | undefined> {
   let skipped: Request | undefined;
   for (let skips = 0; skips < SKIPS_MAX; ) {
-    // Also beyond the step: its undo may use variables that `run` assigns later.
+    // Replays past the step too, because its undo may use variables that `run` assigns later.
     while (await replay.settleNext({ except }));
     if (replay.requests.has(idOf(record))) break;
     const open = [...replay.open];

@@ -38,7 +38,7 @@ export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?
   // The handlers complete the configuration before it is checked.
   const options = given as AppOptions;
   const { handlers = [], remote } = options;
-  // A web process must not become a second worker by a slip.
+  // A mistake in the options must not turn a web process into a second worker.
   if (remote && (typeof remote !== 'object' || 'href' in remote))
     throw new TypeError('defineApp: expected { url, password } as remote');
   const isHandler = (one: unknown): boolean =>
@@ -182,7 +182,7 @@ export class App extends Operations {
 
   #withHost<Result>(act: (host: AppHost) => Result): Promise<Awaited<Result>> {
     return inEmptyContext(async (): Promise<Awaited<Result>> => {
-      // After its test, it keeps the stopped host: a late call must not reach the real data.
+      // After a test, the app keeps its stopped host, so that a late call cannot reach the real data.
       const { testFolder = this.#testFolder } = apps();
       if (testFolder !== this.#testFolder) [this.#host, this.#testFolder] = [null, testFolder];
       this.#host ??= this.#findHost();

@@ -33,7 +33,7 @@ function withoutKafka(section: unknown): unknown {
   return isKafka ? { ...propertiesOf(section), propagator: 'log' } : section;
 }
 
-/** For a guest. */
+/** Warns if a test has joined another process as a guest. */
 export function warnIfTest({ log, dataDir }: Succession): void {
   const { env, argv } = process;
   const hasRunner = env.NODE_ENV === 'test' || RUNNER_VARIABLES.some((name) => env[name] !== undefined);

@@ -62,7 +62,7 @@ interface Place {
   readonly testDir: string | null;
 }
 
-/** From a start to its stop. */
+/** What the app holds between a start and its stop. */
 interface Membership {
   readonly joined: JoinedRuntime;
   readonly succession: Succession;
@@ -141,7 +141,7 @@ class SharedApp implements AppHost {
       this.#membership = this.#join(this.#latest);
     }
     const membership = await this.#membership;
-    // Only for its own: the caller may be an old handler that a later update waits for.
+    // Waits only for this definition's update: the caller may be an old handler that a later update waits for.
     if (!membership.updates.has(definition)) membership.updates.set(definition, this.#update(membership, definition));
     await membership.updates.get(definition);
     return membership.joined;
@@ -255,7 +255,7 @@ class SharedApp implements AppHost {
     const { joined } = membership;
     const wasOwner = joined.owned !== null;
     if (wasOwner) this.#rested = await joined.rest();
-    // A call that has just got the runtime is pending after this.
+    // The pause gives a call that has just got the runtime time to register as pending.
     const beforeMs = monotonicMs();
     await pause(IDLE_POLL_MS);
     if (!this.isRunning) return;

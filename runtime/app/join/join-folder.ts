@@ -30,7 +30,7 @@ const FOLDER_BYTES_MAX = 80;
 /** `last`: a guest that takes over only if no other does. */
 export type Rank = 'newest' | 'last';
 
-/** The place between the two ranks. */
+/** A name that sorts between the ordinary guests and those that go last. */
 export const BEFORE_THE_LAST = { name: `${GUEST}0` };
 
 /** A guest's place in the queue. */

@@ -180,7 +180,7 @@ export class JoinedRuntime extends RemoteRuntime {
       .then(() => this.#succeed(null, monotonicMs() + HANDOVER_MS));
   }
 
-  /** @param preparing  comes first. The runtime stops even if it fails */
+  /** @param preparing  is awaited first. The runtime stops even if it rejects */
   async #stepDown(preparing: Promise<void>): Promise<boolean> {
     this.#isSteppingDown = true;
     try {
@@ -203,7 +203,7 @@ export class JoinedRuntime extends RemoteRuntime {
     });
   }
 
-  /** Runs until this process is the owner, or leaves. Rejects only before `onJoined`, which is null if it has joined. */
+  /** Runs until this process is the owner, or leaves. Rejects only before it has joined. @param onJoined  null if it already has */
   async #succeed(onJoined: (() => void) | null, firstMs = 0): Promise<void> {
     const { log, dataDir, leaving } = this.#succession;
     let isGuest = onJoined === null;

@@ -164,7 +164,7 @@ export class AllProcesses {
   }
 
   async timeline(key: string, options: TimelineOptions): Promise<readonly TimelineEntry[]> {
-    // First, so that an event that ends meanwhile is in one of the lists.
+    // Reads unfinished events before committed ones, so that an event that ends meanwhile is in at least one list.
     const present =
       options.before === undefined ? await this.gather('present', { key, pipeline: options.pipeline }) : [];
     const own = await this.#host.pipelines.timeline(key, options);

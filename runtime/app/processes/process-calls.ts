@@ -169,7 +169,7 @@ export function valuesIn<Value>(replies: readonly Reply<Value>[]): Value[] {
   return replies.flatMap((reply) => (reply.type === 'value' ? [reply.value] : []));
 }
 
-/** Empty if each has a value. */
+/** Describes the calls that have failed. Empty if all have succeeded. */
 export function problemsIn(replies: readonly Reply<unknown>[]): string {
   return replies.flatMap((reply) => (reply.type === 'value' ? [] : reply.problem)).join('; ');
 }

@@ -19,9 +19,9 @@ export interface ProcessFacts extends GeneratorHost {
   readonly pidSpace: string;
   /** ISO 8601. */
   readonly startedAt: string;
-  /** @internal Those that it runs. Absent while it starts, and in older releases. */
+  /** @internal The pipelines that the process runs. Absent while it starts, and in older releases. */
   readonly pipelines?: readonly string[];
-  /** @internal For calls to it. Each session has its own, and older releases have none. */
+  /** @internal Encrypts calls to the process. Each session has its own key, and older releases have none. */
   readonly publicKey?: string;
 }
 

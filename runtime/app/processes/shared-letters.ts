@@ -29,7 +29,7 @@ interface Reading {
   next: Promise<readonly DeadLetter[]> | null;
   end: FollowPosition | null;
   found: readonly Found[];
-  /** Open ones that `found` has no room for, and the offsets with which they were counted. */
+  /** How many open dead letters did not fit into `found`, and the offsets at which they were counted. */
   older: { readonly count: number; readonly positions: string };
 }
 

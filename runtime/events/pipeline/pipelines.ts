@@ -1,16 +1,16 @@
 /**
  * All pipelines of a configuration, from start to close: the entry to this folder. `Pipelines` is a facade: it reads what
- * runs, and leaves the operations to lifecycle/lifecycle.ts, keys/key-operations.ts and maintenance/maintenance.ts.
+ * runs, and leaves the operations to lifecycle.ts, key-operations.ts and maintenance.ts.
  *
  * An event passes these files, in this order:
  *
  *     source.ts             runs the generator, and completes and checks its events
  *     checkpoint.ts         publishes them together with the generator's checkpoint
  *     topic.ts              gives them to the propagator, and shows them to observers
- *     intake/intake.ts        pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
- *     executor/executor.ts      starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
- *     handler/              slot-runner.ts sends it to a thread, and slots.ts calls the handler
- *     commit/committer.ts     commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
+ *     intake.ts             pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
+ *     executor.ts           starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
+ *     slot-runner.ts        sends it to a thread, where slots.ts calls the handler
+ *     committer.ts          commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
  */
 
 import type { Observable } from 'rxjs';
@@ -65,7 +65,7 @@ export interface ReleaseOptions extends ParkedSelection {
   readonly by?: ReleaseMode;
 }
 
-/** A status must not wait long for a broker that is away, or a store that is rebuilt. Programs act on that of one pipeline. */
+/** How long a status waits for a broker or a rebuild. One pipeline's status waits longer, because programs act on it. */
 const MEASURE_MS = { all: 1000, one: 5000 };
 
 type ObserveFeed = typeof import('./base/topics/observe.ts').observeFeed;

@@ -129,7 +129,7 @@ class NamedLimiter {
     queueMicrotask(() => {
       const nowMs = this.#seams.clock.elapsedMs();
       try {
-        // The places of a pipeline that closes would go to one that closes next.
+        // Starts nothing during a shutdown: the slots of a closed pipeline would go to one that is about to close.
         this.#setAlarm(this.#closing.aborted ? Infinity : this.shared.serve(nowMs), nowMs);
         this.#log(nowMs);
       } finally {

@@ -5,7 +5,7 @@
  * transaction also writes the reply to the pipeline's reply topic. We read that topic only where several processes share the pipeline.
  *
  * With `onDuplicate: 'reply'`, a request and its duplicates wait for the same `replyid`. A duplicate whose first request this
- * process has handled is answered here, and never published. duplicates/duplicates.ts finds the others.
+ * process has handled is answered here, and never published. duplicates.ts finds the others.
  */
 
 import { createHash } from 'node:crypto';
@@ -316,7 +316,7 @@ export class Requests {
     if (fingerprintIn(id) === undefined) return await send();
     if (this.#deliverEarlier(replier, id)) return;
     await send();
-    // Its topic or its operators may drop it, and at a start the first reply was not loaded yet.
+    // Looks for the first reply again: the topic or an operator may drop this duplicate, and the store may have been loading.
     const { intake } = this.#options.sinkOf(this.handlerNameOf(replier.config)) ?? {};
     if (intake?.loadingSinceMs != null) await intake.loaded();
     this.#deliverEarlier(replier, id);
@@ -371,7 +371,10 @@ export class Requests {
     }
   };
 
-  /** The first one's reply may have expired. Or it was no such request, which is certain only once the pipeline is idle. */
+  /**
+   * For a dropped duplicate without a reply. That may have expired, or the original had no `onDuplicate`, which is certain
+   * only once the pipeline is idle.
+   */
   async #refuseIfForgotten(refusal: Reply): Promise<void> {
     const { id } = refusal;
     const caller = this.#callersOf(id).findLast(({ isDropped }) => !isDropped);

@@ -308,7 +308,7 @@ async function checkHandler(
   return { name, plugin, config, warnings, ...facts, view: recipe.view, keepHandledMs: recipe.keepHandledMs, open };
 }
 
-/** Null unless `perKey.concurrent` promises more than it can do. */
+/** A warning if `perKey.concurrent` is above 1 for a handler without tasks, where it has no effect. Otherwise null. */
 export function perKeyWarning({ config, hasTasks }: HandlerFactory): string | null {
   const { concurrent } = config.limits.perKey;
   if (hasTasks || concurrent === null || concurrent <= 1) return null;

@@ -68,7 +68,7 @@ export function stepOf(given: StepValues | null | undefined, functionName = 'han
 /** Functions and their plugins: the same function is the same plugin in every configuration that is loaded. */
 const wrapped = new WeakMap<HandleFunction, Plugin>();
 
-/** @param name  for a function, whose own name says nothing: `use` */
+/** @param name  names the plugin of a plain function, whose own name is usually just `use` */
 function inlinePlugin(use: Plugin | HandleFunction, name: string): Plugin {
   if (typeof use !== 'function') return use;
   const recipe = { create: () => ({ handle: use }) };

@@ -36,7 +36,7 @@ import type { EnsembleConfig, ServerConfig } from '../../../../ensemble/replica/
 import type { TopicSchemaConfig } from '../schemas/schema-settings.ts';
 import { handlerUse, type StepConfig, step, stepUse } from './inline-plugin.ts';
 
-/** Each of them may be a gap in what is settled of its partition. All gaps are in one znode, which ends at a MiB. */
+/** Each parked or delayed event may leave a gap in the committed offsets. All gaps must fit into one znode of 1 MiB. */
 const SET_ASIDE_MAX = 20_000;
 
 const whole = (min: number, max: number, otherwise: number) => number({ min, max, whole: true, otherwise });
@@ -222,7 +222,7 @@ export interface TopicConfig {
   readonly defaults?: { readonly keepHandledMs: number } | undefined;
 }
 
-/** Keeps the place of a step or plugin that the configuration does not name: that is a problem of its own, and nothing is loaded. */
+/** A placeholder for a step or plugin without a name. That problem is reported elsewhere, and nothing is loaded. */
 export const NO_STEP: StepConfig = Object.freeze({ use: '', options: undefined });
 
 export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>, 'retry' | 'deadLetter'> {

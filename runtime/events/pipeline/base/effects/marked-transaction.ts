@@ -92,7 +92,7 @@ export class MarkedTransaction {
     return false;
   }
 
-  /** Once for each part, whatever the propagator makes of it: the transaction is decided without it. */
+  /** Tells the propagators the outcome, once. An error in a propagator cannot change it. */
   #conclude(how: 'committed' | 'aborted'): void {
     const part = this.#part;
     this.#part = null;

@@ -81,7 +81,7 @@ export interface Run {
   readonly events: readonly PendingEvent[];
   /** The key's state and timers, for a handler that has them. */
   readonly record: string | null;
-  /** If its one event is an outcome. */
+  /** The task that has ended, if the run's only event is a task's outcome. */
   readonly ended?: EndedTask | null | undefined;
 }
 

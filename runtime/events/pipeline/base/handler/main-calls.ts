@@ -26,7 +26,7 @@ export interface MainCall<Input, Output> {
   readonly name: string;
   /** The call resolves at once, which saves the message back. */
   readonly isOneWay?: true;
-  /** Never set. */
+  /** Only for the compiler: it carries the types, and is never set. */
   readonly types?: (input: Input) => Output;
 }
 

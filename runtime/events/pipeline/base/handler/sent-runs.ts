@@ -151,7 +151,7 @@ export class SentRuns {
       const isRunning = progress.started > progress.finished && (calling < 0 || calling === row);
       const suspect = blames === 'all' ? run.back : blames === 'running' && isRunning ? progress.finished : -1;
       const event = run.events[suspect];
-      // Running alone, it cannot fail other events. If earlier results were lost, it cannot fail yet either.
+      // The suspect runs alone next, so it cannot fail other events. It fails now only if no earlier result was lost.
       if (event !== undefined && blames === 'running') event.isAlone = true;
       if (suspect === run.back && !mayBeTask) this.#take(row, run, count, failed);
       this.#take(row, run, run.events.length, returned);

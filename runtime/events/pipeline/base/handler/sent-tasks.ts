@@ -15,7 +15,7 @@ interface SentTasksOptions {
   /** How many keys may have calls running. */
   readonly slots: number;
   readonly limits: HandlingLimits;
-  /** If so, closing the runner does not end its calls. */
+  /** Whether the handler runs on the main thread, where closing the runner does not end its calls. */
   readonly isInline: boolean;
   /** The key's thread; null if that takes no work now. */
   readonly threadOf: (key: string) => TaskThread | null;

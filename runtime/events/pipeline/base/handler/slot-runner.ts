@@ -35,7 +35,7 @@ const AHEAD_MS = 5;
 const AHEAD_BATCHES = 4;
 /** How long events may wait on one thread while another is idle. */
 const STEAL_MS = 20;
-/** A report of so many calls makes half of the mean duration. */
+/** A report with this many calls gets half of the weight in the mean duration. */
 const MEAN_CALLS = 16;
 /** How long a handler's `close` may take; and on a thread that still has events, which may be blocked. */
 const CLOSE_MS = 5000;
@@ -280,7 +280,7 @@ export class SlotRunner implements HandlerRunner {
     return this.unit === 'batch' ? 1 : this.#options.concurrency;
   }
 
-  /** Events that so many slots handle in `AHEAD_MS`. With a rate, an event has to start when it gets its token. */
+  /** How many events these slots handle in `AHEAD_MS`. With a rate limit, an event has to start when it gets its token. */
   #aheadOf(slots: number): number {
     const { rate, perKey, perTenant } = this.limits;
     // Work that a thread has in advance would go before another tenant's, and before a higher priority.
@@ -384,7 +384,7 @@ export class SlotRunner implements HandlerRunner {
     this.#retire(worker);
   }
 
-  /** Each thread reports its own first. */
+  /** Logs each kind of warning once, although every thread reports it. */
   #warnOnce(warnings: Readonly<Record<string, string>>): void {
     for (const [kind, text] of Object.entries(warnings)) {
       if (!this.#warned.has(kind)) this.#options.log.warn(text);

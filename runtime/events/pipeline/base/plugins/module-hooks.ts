@@ -78,7 +78,7 @@ function formatOf(url: string): 'commonjs' | 'json' | 'module' {
   return url.endsWith('.cjs') ? 'commonjs' : 'module';
 }
 
-/** They were posted before the import that leads here began. */
+/** Reads new addresses from the port. They are always posted before the import that needs them. */
 function takeAddresses(): void {
   const { addresses } = data;
   if (addresses === undefined) return;

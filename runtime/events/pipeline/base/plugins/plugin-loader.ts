@@ -68,7 +68,7 @@ export class PluginLoader {
   #plugins = new Map<string, LoadedPlugin>();
   /** Plugins that run until the process ends: those of the `plugins` list, and propagators, which carry topics. */
   #lasting = new Set<string>();
-  /** Both as they were when the reload began. */
+  /** The loaded and the lasting plugins before the reload, for a rollback. */
   #before: { readonly plugins: ReadonlyMap<string, LoadedPlugin>; readonly lasting: ReadonlySet<string> } = {
     plugins: new Map(),
     lasting: new Set(),
@@ -326,7 +326,7 @@ export function checkRequirements(
 }
 
 function isIn(version: string, range: string, key: string): boolean {
-  // 47 files, and few plugins name a version.
+  // Loaded on demand: semver has 47 files, and few plugins require a version.
   const semver: typeof import('semver') = createRequire(import.meta.url)('semver');
   if (semver.validRange(range) === null) throw new Error(`${key}: "${range}" is not a valid version range`);
   return semver.satisfies(semver.coerce(version) ?? version, range);

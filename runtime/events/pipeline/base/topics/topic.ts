@@ -172,7 +172,7 @@ export class Topic {
       if (refused === null) throw error;
       const isRefused = stored.map((event) => refused.includes(event));
       this.#show(slice.filter((_, at) => !isRefused[at]));
-      // Callers look for their own events there.
+      // `refused` must list the caller's own event objects, and not their encoded copies.
       throw stored === slice
         ? error
         : Object.assign(propertiesOf(error), { refused: slice.filter((_, at) => isRefused[at]) });

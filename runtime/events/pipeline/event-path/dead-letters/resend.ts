@@ -34,7 +34,7 @@ type RedriveIntake = StoreView & Pick<Intake, 'topic' | 'settings' | 'isStarted'
 /** Earlier releases gave the dead letter of a timer no partition, so its hook has to tell. */
 const OF_PIPELINE = /^(handler|operator)/;
 
-/** Its event, and the two notes of a request that stays open. */
+/** Records for each dead letter: its event, and the two notes of a request that stays open. */
 const LETTER_RECORDS_MAX = 3;
 
 /** A znode that changes with each redrive, so that the processes which own the partitions look for its events. */
@@ -141,7 +141,7 @@ export class Resender {
       if (this.#edited !== null && !isOfKey) await this.#checkEdited(redriven, letter);
       const event = this.#discards ? discardOf(redriven) : redriven;
       const intake = this.#intakeFor(letter);
-      // Equal events are distinct causes. One that has no offset of its own takes its letter's.
+      // Equal events must emit different ids, so each gets its offset as an index, or else that of its dead letter.
       const outputIndex =
         letter.offset !== null && letter.offset >= 0 ? letter.offset : (found[index]?.offset ?? index);
       const encoded = intake === null ? null : await this.#encode({ event, outputIndex }, letter, intake);

@@ -222,7 +222,7 @@ export class Intake {
     return this.#options.pipeline;
   }
 
-  /** Of the sink that was attached last. */
+  /** The settings of the sink that was attached last. */
   get settings(): IntakeSettings {
     if (this.#settings === null) throw new Error(`pipeline ${this.#options.pipeline} has not started`);
     return this.#settings;
@@ -387,7 +387,7 @@ export class Intake {
       seams: this.#options.seams,
       signal: this.#closing.signal,
     });
-    // Before the next owner reads it, or this start would count as a crash.
+    // Clears the crash record before the next owner reads it. Otherwise this start would count as a crash.
     if (isOurs()) await this.guard?.dropPartition(partition);
   }
 
@@ -565,7 +565,7 @@ export class Intake {
 
   get #mayPull(): boolean {
     if (this.#room === 0) return false;
-    // The other processes wait for that, so a pause does not stop it.
+    // Other processes wait until these partitions are emptied, so pulling continues during a pause.
     if (this.#sharedHomes?.isEmptying) return true;
     return this.#reader !== null && !this.#reader.isPaused && !this.#isOverdue;
   }
@@ -588,7 +588,7 @@ export class Intake {
     }
   }
 
-  /** Apart from the loop, which would keep the deliveries in memory until the next ones have come. @returns false at the end */
+  /** A separate function, because the loop would keep old deliveries in memory while it waits. @returns false at the end */
   async #takeDeliveries(): Promise<boolean> {
     const deliveries = await this.#pullOnce();
     if (deliveries === null) return false;
@@ -610,7 +610,7 @@ export class Intake {
     return true;
   }
 
-  /** The next thing to wait for, until only deliveries that run here are arriving, and they overtake no forwarded ones. */
+  /** Forwards arriving deliveries that belong to another partition. @returns what to wait for; null once the rest can run here in order */
   #sendHome(homes: Homes): Promise<void> | null {
     this.#arriving = this.#stillAssigned(this.#arriving);
     if (this.#arriving.length === 0 || this.#closing.signal.aborted) return null;

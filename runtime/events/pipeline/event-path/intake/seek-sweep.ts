@@ -31,7 +31,7 @@ export class SeekSweep {
   /** By home. */
   readonly #sweeps = new Map<number, Sweep>();
   #removals: StoreRecord[] = [];
-  /** Those of them that remove delayed events. */
+  /** The records that remove delayed events. */
   readonly #delayed = new WeakSet<StoreRecord>();
   /** Elapsed time. A page without removals needs no commit, so without a pause nothing else would run until the last page. */
   #nextPageAtMs = 0;

@@ -503,7 +503,7 @@ export class StoreFeed {
     return taken;
   }
 
-  /** Those whose records this process runs. */
+  /** The home partitions whose records this process runs. */
   #homes(): number[] {
     const { store, partitionOf } = this.#options;
     return Object.keys(store.mirror.counts.partitions)

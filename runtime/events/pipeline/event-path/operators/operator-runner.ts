@@ -168,7 +168,7 @@ class OperatorRunner implements HandlerRunner {
       });
   }
 
-  /** A batch is applied as a whole, so there is nothing to return. But the silence that follows says nothing. */
+  /** A batch is applied as a whole, so there is nothing to return. Operators must not mistake the pause for an idle topic. */
   recall(): void {
     this.#gate.interrupt();
   }

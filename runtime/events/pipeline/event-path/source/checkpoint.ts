@@ -41,7 +41,7 @@ interface CheckpointOptions {
   readonly path: string;
   readonly topic: Topic;
   readonly seams: Seams;
-  /** With a marker of its own. */
+  /** A writer with its own marker znode. */
   readonly writer: TransactionWriter;
   /** Null: no other process can run the generator. */
   readonly lease: GeneratorLease | null;
@@ -79,7 +79,7 @@ export class Checkpoint {
       this.#follow(text);
       return;
     }
-    // A topic cannot tell this transaction from one that finishes work.
+    // Waits for disk space here, because the topic cannot tell new events from a transaction that finishes work.
     while (events.length > 0 && topic.propagator.diskGate?.problemAt('full'))
       await seams.clock.wait(DISK_WAIT_MS, signal);
     const last = Math.max(0, events.length - topic.batchMax);

@@ -22,7 +22,7 @@ import type { StoreView } from '../../event-path/intake/intake.ts';
 export class StreamWriter {
   readonly #intake: StoreView;
   readonly #hasReader: (key: string) => boolean;
-  /** Of any key. Drafts that are not committed leave gaps, which do no harm. */
+  /** The last sequence number given to any key. Drafts that are not committed leave gaps, which do no harm. */
   #lastSequence = 0;
   /** The tasks that a draft has opened, which the store does not list yet. */
   readonly #opened = new WeakMap<Draft, Set<StoredTask>>();

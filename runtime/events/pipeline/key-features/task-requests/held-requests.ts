@@ -18,7 +18,7 @@ import type { Intake } from '../../event-path/intake/intake.ts';
 import type { Tasks } from '../tasks/tasks.ts';
 import type { RequestPeers } from './request-peers.ts';
 
-/** The task, and the two notes of the outcome. */
+/** An upper bound on the records of one report: the task, and the two notes of its outcome. */
 const REPORT_RECORDS = 8;
 
 interface HeldRequestsOptions {
@@ -39,7 +39,7 @@ export class HeldRequests {
   readonly #options: HeldRequestsOptions;
   /** By replier. A redrive reads all its dead letters, so those that gather during one share the next. */
   readonly #wanted = new Map<string, Letters>();
-  /** What a redrive has searched for, until the task's next look. */
+  /** The dead letters that a redrive has already searched for. Each stays until its task is checked again. */
   readonly #searched: Letters = new Map();
 
   constructor(options: HeldRequestsOptions) {

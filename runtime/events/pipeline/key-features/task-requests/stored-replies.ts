@@ -45,11 +45,11 @@ import { openRequests } from './open-requests.ts';
 import type { RequestPeers } from './request-peers.ts';
 
 const PAGE = 500;
-/** Each open request makes the sweeps of receipts rarer by so much. */
+/** Each open request adds this to the pause between sweeps of receipts. */
 const RECEIPT_PAUSE_MS = 100;
-/** Each request that waits for a redrive makes all sweeps rarer by so much. */
+/** Each request that waits for a redrive adds this to the pause between all sweeps. */
 const HELD_PAUSE_MS = 5;
-/** A receipt, a reply, and its value in pieces. */
+/** Records for each request: a receipt, a reply, and the pieces of its value. */
 const REQUEST_RECORDS_MAX = 20;
 /** Sweeps get rarer while no new reply comes. */
 const SWEEP = { delayMs: 1000, maxDelayMs: 3_600_000 };

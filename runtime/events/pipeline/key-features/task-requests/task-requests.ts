@@ -124,7 +124,7 @@ export class TaskRequests {
     return { ...change, task: { ...task, request } };
   }
 
-  /** It is not sent again, so it waits only where the address that the other key has still leads to it. */
+  /** An imported request is not sent again. So it keeps waiting only if its old reply address still leads to this task. */
   #import(change: TaskChange): TaskChange {
     const { task, imported } = change;
     if (task?.request === undefined || imported === undefined || imported.hasEnded) return change;
@@ -195,7 +195,7 @@ export class TaskRequests {
       await replies.refuseOwn((request) => isForgotten(request, forgotten), 'its pipeline was forgotten');
   }
 
-  /** Its reply may be there already: it has waited for a task that it replaces, or for the response to its commit. */
+  /** A request's reply may be stored before the request is ready, as when it has waited for a task that it replaces. */
   #onRecord(record: StoreRecord): void {
     if (record.type !== 'note' || !isTaskNote(record.name) || !record.text?.includes('"request"')) return;
     const task = taskIn(record);

@@ -23,10 +23,10 @@ import { type Commit, type CommitPart, lettersOf } from '../../event-path/commit
 import type { Draft } from '../../event-path/commit/draft.ts';
 import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
 
-/** Of the task, of the one that replaces it, and of its stream. */
+/** The records that a task's end writes: for the task, its replacement and its stream. */
 const END_RECORDS = 6;
 const HOLD_MS = 25;
-/** After a commit that was fenced. */
+/** The delay before a fenced commit is tried again. */
 const AGAIN_MS = 1000;
 /** With so many outcomes uncommitted, or once their results fill the memory budget, no task starts. */
 const HELD_MAX = 1024;
@@ -36,7 +36,7 @@ const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
 interface Held extends EndedTask<StoredTask> {
   /** Null once it needs a commit of its own. */
   pending: PendingEvent | null;
-  /** When it gets that, in elapsed time. */
+  /** The elapsed time at which the outcome gets a commit of its own. */
   commitAtMs: number;
 }
 
@@ -52,7 +52,7 @@ export class TaskOutcomes implements CommitPart {
   /** The elapsed time at which `commitHeld` has more to do. */
   nextMs = Infinity;
   readonly #options: TaskOutcomesOptions;
-  /** By ref: outcomes that are not committed, and of those the ones that the committer does not have. */
+  /** Uncommitted outcomes, by ref. `#unsent` has those that the committer does not have yet. */
   readonly #held = new Map<string, Held>();
   readonly #unsent = new Set<Held>();
   /** By ref: the commit that will remove the task. A dead letter may be redriven twice. */
@@ -133,7 +133,7 @@ export class TaskOutcomes implements CommitPart {
     for (const { task } of this.#held.values()) if (matches(task)) this.forget(task.ref);
   }
 
-  /** What an outcome that is next in its key's queue stands for; null if that is handled or gone. */
+  /** The ended task behind a queued outcome; null if the outcome is already handled, or the task is gone. */
   find(outcome: PendingEvent): EndedTask | null {
     const { event, key } = outcome.delivery;
     const { records } = this.#options;

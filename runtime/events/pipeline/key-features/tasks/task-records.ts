@@ -33,7 +33,7 @@ import type { StreamWriter } from '../streams/stream-writer.ts';
 
 const REBALANCE_KEEP_MS = 86_400_000;
 
-/** What a value of so many characters counts for in a transaction: more than its pieces, which also bounds the transaction's size. */
+/** How many records a value of this length counts as. It overestimates, so the limit on records also bounds a transaction's size. */
 export function valueRecordsOf(chars: number): number {
   return chars >>> 13;
 }
@@ -57,7 +57,7 @@ export class TaskRecords implements CommitPart {
   readonly streams: StreamWriter;
   readonly #intake: TaskIntake;
   readonly #commits: Pick<Commits, 'add'>;
-  /** For each draft: by the start of a name's refs, the last one that it has used. */
+  /** For each draft: the last ref that it has given to each task name, by the refs' prefix. */
   readonly #lastRefs = new WeakMap<Draft, Map<string, string>>();
 
   constructor(intake: TaskIntake, commits: Pick<Commits, 'add'>, streams: StreamWriter) {
@@ -77,7 +77,7 @@ export class TaskRecords implements CommitPart {
     return (hasValue && this.#intake.store.noteOf(valueNameOf(ref))?.text) || '';
   }
 
-  /** Also one from its current attempt. */
+  /** The task's committed checkpoint, including one that its current attempt has written. */
   checkpointOf(task: StoredTask): string | undefined {
     return this.#intake.store.mirror.attempt(() => this.valueOf({ ...task, hasValue: true }));
   }
@@ -213,7 +213,7 @@ export class TaskRecords implements CommitPart {
     const added: StoredTask = { ref, home: partition, key, name, load, status, attempt: 1, dueMs, ...task, lineage };
     if (imported === undefined) return put(added, draft);
     const { hasEnded, value, lines, ...progress } = imported;
-    // Its outcome follows the events that this topic has now. An open task may have run where it came from.
+    // An imported outcome comes after the topic's current events. An imported open task may have run before its export.
     const end = hasEnded && ({ status: 'ended', dueMs: Math.floor(draft.nowMs) } as const);
     put(
       { ...added, ...progress, ...end, isUncertain: progress.isUncertain || !hasEnded, hasValue: value !== '' },

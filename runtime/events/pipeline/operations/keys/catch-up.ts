@@ -39,7 +39,7 @@ export async function catchUp(
   }
 }
 
-/** Of the partitions that this process has. */
+/** The offsets of the partitions that this process owns. */
 export async function ownOffsets(
   running: RunningPipelines,
   pipeline: string,

@@ -228,7 +228,7 @@ export class Erasure {
     }
   }
 
-  /** The sinks write those of their state topics. */
+  /** Writes tombstones to compacted external topics. The sinks write those of their own state topics. */
   async #writeTombstones(): Promise<void> {
     const { topics, closing } = this.#options.services;
     for (const name of this.#external().filter((topic) => this.#isCompacted(topic))) {
@@ -303,7 +303,7 @@ export class Erasure {
     const result = { pipelines: this.#configs.map(({ name }) => name), topics, left };
     if (prefix !== undefined) {
       const found = [...this.#found].slice(0, ERASE_KEYS_MAX).sort();
-      // From both ends, so that they show if the prefix reaches into another tenant.
+      // Takes examples from both ends, which shows whether the prefix also matches another tenant.
       const examples = found.filter((_, at) => at < EXAMPLES_MAX / 2 || at >= found.length - EXAMPLES_MAX / 2);
       return { ...result, found: { count: found.length, examples } };
     }
@@ -343,7 +343,7 @@ export class Erasure {
     return [...entries];
   }
 
-  /** They are the oldest, so one read finds them. */
+  /** Replies without a key are the oldest in their topic, so one read finds them. */
   async #keylessReplies(local: readonly string[]): Promise<readonly NotErased[]> {
     const { intent, checked, services } = this.#options;
     const left: NotErased[] = [];

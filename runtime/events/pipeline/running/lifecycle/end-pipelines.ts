@@ -15,7 +15,7 @@ import type { PipelineStatus } from '../../base/pipeline-status.ts';
 import type { Pipeline } from './pipeline.ts';
 
 const POLL_MS = 10;
-/** If events are set aside and no call starts for this long, the requests are among them. */
+/** If events are parked or delayed, and no call starts for this long, the stop assumes that the open requests are among them. */
 const QUIET_MS = 1000;
 /** A publish that takes longer waits for room in a topic, and no handler makes room any more. */
 const PUBLISH_MS = 2000;

@@ -93,7 +93,7 @@ const BROKER_COMMIT_MS = 5000;
 export class Pipeline {
   readonly name: string;
   readonly letters: DeadLetters;
-  /** Of its last sink, also while a reload replaces that. */
+  /** The intake of the last sink. It stays set while a reload replaces the sink. */
   intake: Intake | null = null;
   readonly #log: PluginLog;
   #topic: Topic;

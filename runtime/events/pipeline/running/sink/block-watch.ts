@@ -9,7 +9,7 @@ import { preciseMs } from '../../../../kit/clock.ts';
 const LOOK_MS = 250;
 /** A shorter delay is ordinary load. */
 const LATE_MS = 250;
-/** Of the blocks that have ended within `STALL_MS`. */
+/** Blocks are reported once those that ended within `STALL_MS` add up to this. */
 const REPORTED_MS = 3000;
 const LOG_AGAIN_MS = 60_000;
 

@@ -119,7 +119,7 @@ export class WorkMeter {
     const { event, offset } = first.delivery;
     first.shrink();
     const joinedMs = wallMs - (elapsedMs - first.joinedMs);
-    // A redriven event has the time of its first life.
+    // A redriven event keeps its original `time`, so its wait counts from when it was queued again.
     const sentMs = (offset >= 0 && Date.parse(event.time ?? '')) || joinedMs;
     return Math.min(joinedMs, Math.max(sentMs, first.dueMs, timesOf(event).notBeforeMs ?? 0));
   }
