@@ -194,8 +194,8 @@ export class Runtime extends Operations {
       const znodes = clientZnodes(() => this.#clientForCommits());
       const moves = await openingMoves(znodes, log, this.#ending.signal);
       const firstOffset = restoreOf(replicas.config)?.firstOffset;
-      const { dataDir } = replicas.config;
-      const eventLog = await openEventLog({ ensemble: replicas, inMemory, dataDir, log, znodes, firstOffset });
+      const directories = replicas.config;
+      const eventLog = await openEventLog({ ensemble: replicas, inMemory, directories, log, znodes, firstOffset });
       await eventLog.followMoves(moves);
       eventLog.upkeep.start((topic) => this.#readersOf(topic));
       return eventLog;

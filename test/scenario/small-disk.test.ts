@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { formatStatus } from '../../runtime/app/cli/status.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
@@ -17,30 +18,46 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/small disk');
+const DAY_MS = 86_400_000;
 const { statfsSync } = fs;
+const { now } = Date;
 /** Free MiB. With little data, the reserve is just over 16. */
-const FREE = { ok: 2000, low: 500, full: 14, tight: 8, critical: 2 };
+const FREE = { ok: 2000, low: 500, full: 14, tight: 8, critical: 4, last: 1 };
 let level: keyof typeof FREE;
+/** Of the folder `other`, which is a disk of its own. */
+let otherLevel: typeof level;
 let directory: ReturnType<typeof makeTemporaryDirectory>;
 let running: Runtime | null = null;
 let lines: string[];
 
 t.before.each(() => {
-  [level, lines, directory] = ['ok', [], makeTemporaryDirectory('small-disk')];
-  const space = (path: string) =>
-    path.startsWith(directory.path) ? { bsize: 1 << 20, blocks: 1 << 20, bavail: FREE[level] } : statfsSync(path);
+  [level, otherLevel, lines, directory] = ['ok', 'ok', [], makeTemporaryDirectory('small-disk')];
+  const space = (path: string) => {
+    if (path.startsWith(join(directory.path, 'other')))
+      return { bsize: 1 << 20, blocks: 1 << 19, bavail: FREE[otherLevel] };
+    return path.startsWith(directory.path)
+      ? { bsize: 1 << 20, blocks: 1 << 20, bavail: FREE[level] }
+      : statfsSync(path);
+  };
   Object.assign(fs, { statfsSync: space });
 });
 
 t.after.each(async () => {
   await running?.stop();
   Object.assign(fs, { statfsSync });
+  Date.now = now;
   directory.remove();
 });
 
-async function begin(config: Configuration): Promise<Runtime> {
+async function begin(config: Configuration, directories = {}): Promise<Runtime> {
   await running?.stop();
-  const ensemble = { dataDir: directory.path, clientPort: 0, metricsPort: 0, replicas: 1 };
+  const ensemble = {
+    dataDir: join(directory.path, 'data'),
+    ...directories,
+    clientPort: 0,
+    metricsPort: 0,
+    replicas: 1,
+  };
   running = await start({
     config: { ensemble, propagator: 'log', ...config },
     log: (_, text) => void lines.push(text),
@@ -116,18 +133,140 @@ t('accepted work waits before it uses up the reserve, says why, can be erased, a
   for (const { name } of pipelines) await runtime.resume(name);
   for (const { name } of pipelines)
     await eventually(() => statusOf(runtime, name)?.stall?.detail.includes('disk is full'));
-  const wayOut = /runs may not expire.*erase keys/;
+  const wayOut = /Only finished runs expire.*erase keys/;
   assert.match(formatStatus(await runtime.status()), wayOut);
   await eventually(() => lines.some((line) => wayOut.test(line)));
   await runtime.erase('k0');
   assert.is(statusOf(runtime, 'counter')?.handled, 0);
+  assert.equal(ran, []);
   await reach(runtime, 'tight');
   await eventually(async () => (await runtime.stateOf('counter', 'k1')) === 1);
-  assert.equal(ran, []);
-  await reach(runtime, 'full');
   await eventually(() => ran.length > 0);
   assert.equal(ran, ['k1']);
 });
+
+/** `keep` stores its data, and sets a timer. That deletes the key, unless its state is `grows`. */
+function sessions(calls: string[], blocker?: Promise<void>) {
+  return defineHandler({
+    name: 'sessions',
+    state: true,
+    create: () => ({
+      async handle({ type, data }, { key }) {
+        calls.push(`${type} ${key}`);
+        if (type === 'block') await blocker;
+        return type === 'keep' ? { state: data, timers: { end: { afterMs: DAY_MS } } } : { timers: { end: null } };
+      },
+      onTimer(_, { key, state }) {
+        calls.push(`timer ${key}`);
+        return { state: state === 'grows' ? 'has grown' : null };
+      },
+    }),
+  });
+}
+
+for (const [order, limits] of Object.entries({ arrival: {}, tenant: { perTenant: { concurrent: 5 } } }))
+  t(`keys expire behind a held backlog in the order of ${order}, unless they have an event in it`, async () => {
+    const calls: string[] = [];
+    const handler = { use: sessions(calls), limits };
+    const runtime = await begin({
+      topics: { in: { partitions: 2 } },
+      pipelines: [{ name: 'p', topic: 'in', inFlightMax: 64, handler }],
+    });
+    const send = (type: string, keys: string[], data = 'x') =>
+      runtime.publish(
+        'in',
+        keys.map((partitionkey) => ({ type, partitionkey, data })),
+      );
+    const keysOf = (name: string, length: number) => Array.from({ length }, (_, n) => `t${n % 3}/${name}${n}`);
+    await send('keep', ['growing'], 'grows');
+    await send('keep', ['read', 'unread', ...keysOf('old', 300)]);
+    await eventually(() => statusOf(runtime, 'p')?.keys === 303);
+    await runtime.pause('p');
+    await send('renew', ['read', ...keysOf('new', 100), 'unread']);
+    await reach(runtime, 'last');
+    Date.now = () => now() + 2 * DAY_MS;
+    await runtime.resume('p');
+    await eventually(() => statusOf(runtime, 'p')?.keys === 3);
+    assert.equal(
+      calls.slice(303).filter((call) => !call.includes('/old')),
+      ['timer growing'],
+    );
+    assert.is(await runtime.stateOf('p', 'growing'), 'grows');
+    await reach(runtime, 'ok');
+    await eventually(() => statusOf(runtime, 'p')?.timers === 0);
+    const states = await Promise.all(['read', 'unread', 'growing'].map((key) => runtime.stateOf('p', key)));
+    assert.equal(states, ['x', 'x', 'has grown']);
+    await eventually(() => calls.filter((call) => call.startsWith('renew')).length === 102);
+  });
+
+t('timers that have moved to the stored backlog pass it too', async () => {
+  const calls: string[] = [];
+  let unblock = (): void => {};
+  const use = sessions(calls, new Promise((resolve) => (unblock = resolve)));
+  const handler = { use, priorities: true, concurrency: 1, timeoutMs: 600_000 };
+  const runtime = await begin({ pipelines: [{ name: 'p', topic: 'in', handler }] });
+  const send = (type: string, ...keys: string[]) =>
+    runtime.publish(
+      'in',
+      keys.map((partitionkey) => ({ type, partitionkey, data: 'x' })),
+    );
+  await send('keep', 'old', 'renewed', 'late');
+  await eventually(() => statusOf(runtime, 'p')?.keys === 3);
+  await send('block', 'slot');
+  await send('renew', 'renewed');
+  await eventually(() => statusOf(runtime, 'p')?.stored === 1);
+  Date.now = () => now() + 2 * DAY_MS;
+  await runtime.resume('p');
+  await eventually(() => statusOf(runtime, 'p')?.lateTimers?.cause === 'busy' || statusOf(runtime, 'p')?.stored === 4);
+  await send('renew', 'late', 'a', 'b');
+  await eventually(() => statusOf(runtime, 'p')?.stored === 7);
+  await reach(runtime, 'critical');
+  unblock();
+  await eventually(() => statusOf(runtime, 'p')?.keys === 1);
+  assert.equal(calls.slice(4).sort(), ['timer late', 'timer old']);
+  await reach(runtime, 'ok');
+  await eventually(() => statusOf(runtime, 'p')?.stored === 0);
+  assert.equal(calls.slice(6).sort(), ['renew a', 'renew b', 'renew late', 'renew renewed']);
+});
+
+t('results that do not fit wait without an attempt, and hold up no erase', async () => {
+  const ends: (() => void)[] = [];
+  const large = () => new Promise<string>((resolve) => ends.push(() => resolve('x'.repeat(2_000_000))));
+  const flow = defineWorkflow({
+    name: 'flow',
+    startOn: 'numbered',
+    run: async (_, { step }) => (await step('read', large, { attempts: 1 })).length,
+  });
+  const runtime = await begin({
+    pipelines: [{ name: 'flow', topic: 'in', handler: { use: flow, retry: { attempts: 1 } } }],
+  });
+  await runtime.publish('in', numbered(0, 3, 3));
+  await eventually(() => ends.length === 3);
+  await reach(runtime, 'tight');
+  for (const end of ends) end();
+  await eventually(() => lines.some((line) => line.includes('no room for its result')));
+  await eventually(() => statusOf(runtime, 'flow')?.stall?.detail.includes('disk is full'));
+  await runtime.erase('k0');
+  assert.ok(bytesIn(join(directory.path, 'data/events/flow.state')) < 2_000_000);
+  await reach(runtime, 'ok');
+  for (const key of ['k1', 'k2'])
+    await eventually(async () => propertiesOf(await runtime.stateOf('flow', key)).result === 2_000_000);
+  assert.equal([ends.length, await runtime.stateOf('flow', 'k0')], [3, undefined]);
+});
+
+for (const [setting, state] of Object.entries({ storeDir: 'full', dataLogDir: 'low' }))
+  t(`the disk of ${setting} is watched too`, async () => {
+    const other = join(directory.path, 'other');
+    fs.mkdirSync(other);
+    const runtime = await begin({ pipelines: [COUNTER] }, { [setting]: join(other, 'new') });
+    otherLevel = 'full';
+    await eventually(() => lines.some((line) => line.includes(other) && line.includes('14.0 MiB')));
+    assert.is((await runtime.status()).disk?.state, state);
+    const refusal = await runtime.publish('counts', numbered(0, 1, 1)).catch((error) => error);
+    assert.is(refusal?.code, state === 'full' ? 'DISK_FULL' : undefined);
+    otherLevel = 'ok';
+    await eventually(async () => (await runtime.status()).disk?.state === 'ok');
+  });
 
 t('a handler or a step that publishes waits for space, and uses no attempt', async () => {
   const refusals = { plain: 0, flow: 0 };
@@ -197,7 +336,7 @@ t('keepHandledMs waits for every group, and spares topics without one, tables an
   }
   assert.equal(await Promise.all(kept.map(startOf)), [0, 0, 0, 0]);
   await runtime.resume('slow');
-  await eventually(() => bytesIn(join(directory.path, 'events/counts')) < 10_000);
+  await eventually(() => bytesIn(join(directory.path, 'data/events/counts')) < 10_000);
   const own = (await runtime.topics()).filter(({ topic }) => topic.includes('.'));
   assert.ok(own.length >= 2 && own.every(({ settings }) => settings.keepHandledMs == null));
 });

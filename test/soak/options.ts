@@ -19,6 +19,7 @@ export interface SoakOptions {
   readonly events: number;
   readonly runs: number;
   readonly months: number;
+  readonly days: number;
   readonly clockJumps: boolean;
   readonly fewDescriptors: boolean;
   readonly kafkaClient: boolean;
@@ -110,6 +111,7 @@ export const HELP = `npm run soak -- <name> [options]
                  It needs Linux and unshare
     --runs N           how many runs each day, and as many jobs (100)
     --months N         how long; below 4 there is no burst (12)
+    --days N           instead of months: only prints the sizes after each of so many days
 
   growing        three processes on Apache Kafka and ZooKeeper, through growth from 1 to 4 to 12 partitions, rolling deploys, kills and
                  an erase: each run must count its events once and in order, and only a kill may repeat a step
@@ -152,6 +154,7 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     events: count('events', values.events, name.startsWith('tasks') ? 10_000 : 1_000_000),
     runs: count('runs', values.runs, RUNS[name] ?? 10_000),
     months: count('months', values.months, 12),
+    days: count('days', values.days, 0),
     clockJumps: values['clock-jumps'] ?? false,
     fewDescriptors: values['few-descriptors'] ?? false,
     kafkaClient: values['kafka-client'] ?? false,
@@ -177,6 +180,7 @@ function parse(args: readonly string[]) {
         commits: { type: 'string' },
         events: { type: 'string' },
         runs: { type: 'string' },
+        days: { type: 'string' },
         months: { type: 'string' },
         'clock-jumps': { type: 'boolean' },
         'few-descriptors': { type: 'boolean' },

@@ -17,7 +17,7 @@ import { runInit } from '../../runtime/app/cli/init.ts';
 import { bytesIn } from '../support/folder-bytes.ts';
 import { skip } from '../support/movable-clock.ts';
 
-const [PER_DAY = 0, MONTHS = 0] = process.argv.slice(2).map(Number);
+const [PER_DAY = 0, MONTHS = 0, DAYS = 0] = process.argv.slice(2).map(Number);
 const DAY_MS = 86_400_000;
 const REAL_DAY_MS = 1100;
 const GROWTH_MAX = 1.3;
@@ -138,25 +138,30 @@ async function burst(): Promise<void> {
   console.log(`day ${day}: a burst has filled the volume, and ${open.size - unapproved.length} accepted jobs wait`);
 }
 
-/** The disk's figure is the month's highest. */
-async function liveMonth(month: number) {
+/** The disk's figure is the period's highest. */
+async function liveUntil(lastDay: number, period: string) {
   let disk = 0;
   const refusedBefore = refused;
-  while (day < Math.round((month * 365) / 12)) {
+  while (day < lastDay) {
     await liveDay(PER_DAY);
     disk = Math.max(disk, bytesIn('data'));
   }
   globalThis.gc?.();
   const { heapUsed: heap, rss } = process.memoryUsage();
-  const sizes = `disk ${mib(disk)} (stores ${mib(bytesIn('data/stores')).trim()}), heap ${mib(heap)}, resident ${mib(rss)} MiB`;
-  console.log(`month ${String(month).padStart(2)}: ${sizes}, ${refused - refusedBefore} events refused`);
+  const sizes = `disk ${mib(disk)} (stores ${mib(bytesIn('data/stores')).trim()}), heap ${mib(heap)}, resident ${mib(rss)} (peak ${mib(1024 * process.resourceUsage().maxRSS).trim()}) MiB`;
+  console.log(`${period}: ${sizes}, ${refused - refusedBefore} events refused`);
   return { disk, heap, refused: refused - refusedBefore };
 }
 
 await app.start();
+while (day < DAYS) await liveUntil(day + 1, `day ${day + 1}`);
+if (DAYS > 0) {
+  await app.stop();
+  process.exit();
+}
 const months = [];
 for (let month = 1; month <= MONTHS; month += 1) {
-  months.push(await liveMonth(month));
+  months.push(await liveUntil(Math.round((month * 365) / 12), `month ${String(month).padStart(2)}`));
   if (MONTHS >= 4 && month === Math.floor(MONTHS / 2)) await burst();
 }
 // On a busy machine, expiry and compaction take more than the real seconds of a few days.

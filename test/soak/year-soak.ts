@@ -8,12 +8,12 @@ import type { SoakOptions } from './options.ts';
 
 const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
 
-export async function yearSoak({ runs, months }: SoakOptions): Promise<string | null> {
+export async function yearSoak({ runs, months, days }: SoakOptions): Promise<string | null> {
   const directory = makeTemporaryDirectory('year');
   const mount = `mount -t tmpfs -o size=${Math.ceil(80 + runs / 2)}m tmpfs "$0" && cd "$0" && exec "$@"`;
   const heap = ['--max-old-space-size=256', '--max-semi-space-size=8', '--expose-gc'];
   const node = [process.execPath, ...heap, '--import', pathOf('../support/movable-clock.js')];
-  const program = [pathOf('./year-process.js'), String(runs), String(months)];
+  const program = [pathOf('./year-process.js'), String(runs), String(months), String(days)];
   const child = spawn(
     'unshare',
     ['--map-root-user', '--mount', 'sh', '-c', mount, directory.path, ...node, ...program],

@@ -3,10 +3,10 @@
  *
  *     low        a warning
  *     full       less than the reserve is free: new events are refused
- *     tight      less than two thirds of it: no task starts
- *     critical   less than a third: handlers leave their backlog
+ *     tight      less than two thirds of it: tasks run one at a time
+ *     critical   less than a third: no task starts, and handlers leave their backlog
  *
- * The last two exist because small accepted events can have large results. Reads, erases, retention and compaction never stop.
+ * The last two exist because small accepted events can have large results. Reads, erases, expiry, retention and compaction never stop.
  * The reserve follows our own data and not the disk's size, so a large disk that is mostly full of other files stops nothing.
  */
 
@@ -26,7 +26,7 @@ export interface DiskSpace {
 }
 
 export interface DiskFacts extends DiskSpace {
-  /** The size of the data directory. */
+  /** The size of our data on it. */
   readonly ownBytes: number;
   /** Erasing and compacting write a copy of one segment at a time. */
   readonly largestSegmentBytes: number;
@@ -37,6 +37,10 @@ export interface DiskGate {
   readonly freeBytes: number;
   /** Null unless the disk has reached the level. */
   problemAt(level: DiskLevel): string | null;
+  /** Whether a commit fits. @param unsavedBytes  that its store has still to write */
+  fits(bytes: number, unsavedBytes: number): boolean;
+  /** Counts a commit as on its way, until you call the returned function. */
+  claim(bytes: number): () => void;
 }
 
 /** How often a pipeline that is held looks again. */
@@ -62,6 +66,20 @@ export function levelOf(facts: DiskFacts, before: DiskLevel = 'ok'): DiskLevel {
     critical: reserve / 3,
   };
   return LEVELS.findLast((level) => freeBytes < beginsBelow[level] * (isAtLeast(before, level) ? RELIEF : 1)) ?? 'ok';
+}
+
+/** The assumed size of a handler's result. */
+export const SMALL_COMMIT_BYTES = 32 << 10;
+
+/**
+ * A large commit leaves room for compaction, and a small one for tombstones. Each goes to its topic, to the store's write-ahead log,
+ * and to the store's file.
+ */
+export function commitFits(facts: DiskFacts, bytes: number, unsavedBytes: number): boolean {
+  const reserve = reserveOf(facts);
+  if (bytes <= SMALL_COMMIT_BYTES) return facts.freeBytes >= Math.max(reserve / 6, 2 * unsavedBytes);
+  const keptBytes = Math.max(reserve / 3, Math.min(reserve / 2, facts.largestSegmentBytes));
+  return facts.freeBytes - 3 * bytes - 2 * unsavedBytes >= keptBytes;
 }
 
 /** False if the level is `ok` even if all used bytes are ours. Then nobody has to measure the data directory. */

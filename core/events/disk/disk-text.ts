@@ -12,20 +12,24 @@ export function sizeText(bytes: number): string {
 
 /** A run that cannot finish never expires, so waiting or a lower `keepMs` may free nothing. */
 const WAY_OUT =
-  'So runs may not expire: delete other files, enlarge the disk, or erase keys (threadkeeper events erase)';
+  'Only finished runs expire: delete other files, enlarge the disk, or erase keys (threadkeeper events erase)';
 
 const EFFECTS = {
   full: 'New events are refused until there is space',
-  tight: `New events are refused and no task starts until there is space. ${WAY_OUT}`,
-  critical: `New events are refused, and tasks, backlogs and their pipelines' timers wait until there is space. ${WAY_OUT}`,
+  tight: `New events are refused and tasks run one at a time until there is space. ${WAY_OUT}`,
+  critical: `New events are refused, and tasks and backlogs wait until there is space. ${WAY_OUT}`,
 };
 
-export function diskProblem(
-  level: DiskLevel,
-  { path, freeBytes, totalBytes, reserveBytes }: DiskSpace & { readonly path: string; readonly reserveBytes: number },
-): string | null {
+interface DiskPlace extends DiskSpace {
+  readonly path: string;
+  /** Null if it has only the ensemble's history. */
+  readonly reserveBytes: number | null;
+}
+
+export function diskProblem(level: DiskLevel, { path, freeBytes, totalBytes, reserveBytes }: DiskPlace): string | null {
   if (level === 'ok') return null;
   const free = `${path} has ${sizeText(freeBytes)} of ${sizeText(totalBytes)} free`;
+  if (reserveBytes === null) return `the disk is running out: ${free}. Once it is full, its replicas refuse writes`;
   if (level === 'low')
     return `the disk is running out: ${free}. Below ${sizeText(reserveBytes)}, new events are refused`;
   return `the disk is full: ${free}, and the reserve is ${sizeText(reserveBytes)}. ${EFFECTS[level]}`;

@@ -31,7 +31,7 @@ import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
 import { PendingEvent, type Status, StatusCounts } from './pending-event.ts';
 import type { Retry } from './poison.ts';
 import type { LimiterMember } from './shared-limiter.ts';
-import { PendingTimer, Timers } from './timers.ts';
+import { type KeyAddress, PendingTimer, Timers } from './timers.ts';
 import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
 import { kindOfStored, WORK_KINDS } from './work-kinds.ts';
 
@@ -117,10 +117,14 @@ export class Scheduler {
   readonly marks = new CancelMarks();
   /** Cancelled events that are not finished. */
   readonly cancelled = new Set<PendingEvent>();
+  /** Nothing starts, except the timers of `letTimerPass`. */
+  isHeld = false;
   readonly #counts = new StatusCounts();
   readonly #queues = new KeyQueues();
   /** Queues that may start, first come, first served. */
   readonly #ready = new Fifo<KeyQueue>();
+  /** Queues whose timers go first. Those that were ready before stay in that list too. */
+  readonly #passing = new Set<KeyQueue>();
   readonly #due = new DueQueue<PendingEvent>();
   /** In the order in which they were parked. */
   readonly #parked = new Map<PendingEvent, Poison>();
@@ -184,6 +188,11 @@ export class Scheduler {
   /** Queues that wait for nothing but a slot, or for the common limits. */
   get ready(): number {
     return this.#fair?.ready ?? this.#ready.size;
+  }
+
+  /** Timers of `letTimerPass` that have not started. */
+  get passing(): number {
+    return this.#passing.size;
   }
 
   /** Whether delayed events that are due should stay where they are. */
@@ -374,6 +383,8 @@ export class Scheduler {
   peek(now: Instant): PendingEvent | null {
     for (;;) {
       if (this.counts.committing - this.#counts.withCredit.committing >= COMMITTING_MAX) return null;
+      const timer = this.#passing.size > 0 ? this.#peekPassing(now) : null;
+      if (timer !== null || this.isHeld) return timer;
       while (this.timers.hasReleased && this.#hasRoomForTimer && this.#admitTimer(now));
       const queue = this.#fair === null ? this.#ready.peek() : this.#fair.peek(now);
       if (queue === 'again') continue;
@@ -384,6 +395,52 @@ export class Scheduler {
       queue.isReady = false;
       this.#reschedule(queue);
     }
+  }
+
+  /**
+   * Starts a due timer before all other keys (E384). Its key must have no earlier event in the topic or in the store.
+   * @returns false if the key has other work first
+   */
+  letTimerPass(address: KeyAddress, dueMs: number, now: Instant): boolean {
+    const { key } = address;
+    this.wake(now);
+    // Delayed events that are due may still be in the due queue.
+    if (this.isOverdue(now.wallMs) && this.pendingOf(key, 1)[0]?.status === 'delayed') return false;
+    const known = this.#queues.find(key);
+    if (known !== undefined) return this.#letPass(known);
+    const timer = this.timers.takeEarly(address, dueMs);
+    if (timer === null) return false;
+    this.#passing.add(this.#queues.open(key, now.elapsedMs));
+    this.#joinTimer(timer, now);
+    return true;
+  }
+
+  /** The same for a key whose timer has moved to the backlog. It reads the store. */
+  letStoredTimerPass(key: string, now: Instant): boolean {
+    const known = this.#queues.find(key);
+    if (known !== undefined) return known.first?.stored != null && this.#letPass(known);
+    const [first] = this.#settings.backlog?.eventsOf(key, 1) ?? [];
+    if (first === undefined || !isFiring(deliveryIn(first.stored.text ?? ''))) return false;
+    this.#passing.add(this.#queues.open(key, now.elapsedMs));
+    this.restore([first], now);
+    return true;
+  }
+
+  #letPass(queue: KeyQueue): boolean {
+    if (beginsWithTimer(queue)) this.#passing.add(queue);
+    return this.#passing.has(queue);
+  }
+
+  #peekPassing(now: Instant): PendingEvent | null {
+    const { elapsedMs } = now;
+    if (this.#limiter.room(this.#active, elapsedMs) <= 0 || this.shared?.room(elapsedMs) === 0) return null;
+    for (const queue of this.#passing) {
+      if (!beginsWithTimer(queue) || !this.#mayStart(queue, now)) {
+        this.#passing.delete(queue);
+        this.#reschedule(queue);
+      } else if (this.#fair?.hasRoomFor(queue, elapsedMs) !== false) return queue.cursor;
+    }
+    return null;
   }
 
   /**
@@ -903,6 +960,10 @@ export class Scheduler {
     return event?.kind.callsHandler === false ? null : this.shared;
   }
 
+  #isPassing(queue: KeyQueue): boolean {
+    return this.#passing.size > 0 && this.#passing.has(queue);
+  }
+
   #isStopped({ partition, kind }: PendingEvent): boolean {
     return this.#stopped.size > 0 && !kind.overtakes && this.#stopped.has(partition);
   }
@@ -929,8 +990,10 @@ export class Scheduler {
       }
     }
     this.#counts.move(first, 'start');
-    this.#ready.shift();
-    queue.isReady = false;
+    if (!this.#isPassing(queue)) {
+      this.#ready.shift();
+      queue.isReady = false;
+    } else this.#passing.delete(queue);
     queue.movedMs = elapsedMs;
     queue.cursor = next;
     queue.active = count;
@@ -1023,13 +1086,17 @@ export class Scheduler {
       if (this.#queues.close(queue)) this.index.forget(queue);
       return this.#fair?.onClosed(queue);
     }
-    if (queue.isBlocked) return;
+    if (queue.isBlocked || this.#isPassing(queue)) return;
     if (next?.status === 'parked' || (next?.status === 'queued' && this.#isStopped(next))) this.#block(queue, next);
     else if ((next?.status === 'queued' || isAtGap(queue)) && queue.holds === 0 && !queue.isReady) {
       queue.isReady = true;
       (this.#fair ?? this.#ready).push(queue);
     }
   }
+}
+
+function beginsWithTimer({ first }: KeyQueue): boolean {
+  return first?.kind === WORK_KINDS.timer && first.status === 'queued';
 }
 
 /** Never changed. Not frozen, because V8 would take it for another kind of list, and loop over both more slowly. */

@@ -286,6 +286,18 @@ export class Timers {
     return timer.dueMs <= clockMs ? this.#take(timer, this.#of(timer.partition)) : null;
   }
 
+  /** Takes a key's due timer without waiting for its partition's clock. Null if an outcome of the key may go first. */
+  takeEarly(address: KeyAddress, dueMs: number): PendingTimer | null {
+    if (this.#outcomesByKey.has(address.key)) return null;
+    this.set(address, dueMs);
+    const timer = this.#byKey.get(address.key);
+    if (timer?.status === 'armed') {
+      this.#due.remove(timer);
+      this.onDue(timer);
+    }
+    return timer?.status === 'overdue' ? this.#take(timer, this.#of(timer.partition)) : null;
+  }
+
   /** After the wall clock was set back, the marks lie in the future, and would cover events that are still to come. */
   forgetMarks(): void {
     for (const timers of this.#partitions.values()) {

@@ -86,6 +86,11 @@ export class BacklogIndex {
     return this.#store.get(`F${key}`) !== null;
   }
 
+  /** The keys that have a firing here, in order, from this one on. */
+  keysWithFirings(from: string, limit: number): string[] {
+    return this.#store.keys({ from: `F${from}`, before: 'G', limit }).map((name) => name.slice(1));
+  }
+
   /** The text of the record with this id. */
   textAt(place: Place): string | null {
     return this.#store.get(nameOf(place));

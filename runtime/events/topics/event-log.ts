@@ -48,6 +48,7 @@ import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
 import { scanPartition, scanTopic } from './consume/topic-scan.ts';
+import type { Directories } from './disk/disks.ts';
 import { Upkeep } from './disk/upkeep.ts';
 import type { ReadBudget } from './event-count.ts';
 import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.ts';
@@ -84,8 +85,8 @@ export interface EventLogOptions {
   readonly firstOffset?: number | undefined;
   /** @internal */
   readonly firstProducerId?: number;
-  /** @internal Its disk is watched. */
-  readonly dataDir?: string | undefined;
+  /** @internal Their disks are watched. */
+  readonly directories?: Directories | undefined;
 }
 
 /** Services that in-process members and Kafka clients share, so that both can join the same group. */
@@ -146,7 +147,7 @@ export class EventLog implements EventLogAccess {
     this.#placement = new OwnerPlacement({ hosts, znodes: this.#znodes, seams, signal, topics: this.#topics });
     this.upkeep = new Upkeep({
       ...this.groupServices,
-      dataDir: options.dataDir,
+      directories: options.directories,
       topics: this.#topics,
       groupsOf: async (topic) => [
         ...((await groupsByTopic([topic], this.groupServices)).get(topic) ?? []),
@@ -205,6 +206,7 @@ export class EventLog implements EventLogAccess {
       scan: (signal) => scanTopic(topic.partitions, signal),
       scanFrom: async ({ offset }, signal) =>
         topic.partitions.length === 1 ? scanPartition(topic.partition(0), signal, offset) : null,
+      scanPartition: (partition, from, signal) => scanPartition(topic.partition(partition), signal, from),
       writtenEnds: async () => {
         const ends = await Promise.all(topic.partitions.map((partition) => partition.writtenEnd()));
         return new Map(ends.map((end, partition) => [partition, end ?? Infinity]));

@@ -6,6 +6,7 @@ import { chance } from '../../kit/random.ts';
 import type { ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { systemClock } from '../shared/seams.ts';
 import { findLostTopics } from './admin/lost-topics.ts';
+import type { Directories } from './disk/disks.ts';
 import { EventLog } from './event-log.ts';
 import type { MemoryParts } from './owners/memory-hosts.ts';
 import { type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
@@ -13,8 +14,8 @@ import { type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
 export interface OpenEventLogOptions {
   readonly ensemble: OwnerEnsemble;
   readonly inMemory: boolean;
-  /** Its disk is watched. */
-  readonly dataDir?: string;
+  /** Their disks are watched. */
+  readonly directories?: Directories;
   readonly znodes: ZnodesWithChildren;
   readonly log: Log;
   /** See `EventLogOptions`. */
@@ -26,7 +27,7 @@ export interface OpenEventLogOptions {
 export async function openEventLog({
   ensemble,
   inMemory,
-  dataDir,
+  directories,
   znodes,
   log,
   memory,
@@ -50,9 +51,9 @@ export async function openEventLog({
     run,
     firstOffset,
     firstProducerId,
-    dataDir: inMemory ? undefined : dataDir,
+    directories: inMemory ? undefined : directories,
   });
-  if (!inMemory && dataDir !== undefined)
-    eventLog.foundTopics = await findLostTopics(eventLog.znodes, `${dataDir}/events`, seams.log);
+  if (!inMemory && directories !== undefined)
+    eventLog.foundTopics = await findLostTopics(eventLog.znodes, `${directories.dataDir}/events`, seams.log);
   return eventLog;
 }

@@ -214,6 +214,11 @@ export class FairQueues {
     return lane === null ? overtaking : (this.#next ?? 'again');
   }
 
+  /** Whether its tenant's limits allow a start. */
+  hasRoomFor({ key }: KeyQueue, elapsedMs: number): boolean {
+    return this.#rotation.roomOf(tenantOf(key), elapsedMs) > 0;
+  }
+
   /** How many events of the queue that is next may start together. */
   runOf(queue: KeyQueue, max: number, elapsedMs: number): number {
     const { tenant, lane } = this.#memberOf(queue);
@@ -229,10 +234,12 @@ export class FairQueues {
   onStarted(queue: KeyQueue, elapsedMs: number): void {
     const member = this.#memberOf(queue);
     const { lane } = member;
+    // A timer that passes a held backlog has no lane, and still counts.
+    const isCounted = lane !== null || queue.first?.kind.followsRecord === true;
     member.isDropping = false;
     this.onChanged(queue);
+    if (isCounted) this.#rotation.spend(member.tenant, queue.active, elapsedMs);
     if (lane === null) return;
-    this.#rotation.spend(lane.tenant, queue.active, elapsedMs);
     if (lane.work.ready.size === 0 && lane.work.from === null) this.#rotation.close(lane);
     else if (!this.#isByAge) this.#rotation.move(lane);
   }

@@ -1,8 +1,13 @@
-/** Measures the data directory. Files may come and go meanwhile. */
+/** Measures our data on one disk. Files may come and go meanwhile. */
 
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+
+export interface Folder {
+  readonly holds: 'topics' | 'stores' | 'ensemble';
+  readonly path: string;
+}
 
 export interface DiskUsage {
   readonly ownBytes: number;
@@ -12,25 +17,26 @@ export interface DiskUsage {
   readonly ensemble: number;
 }
 
-/** Our deepest files are `events/<topic>/<partition>/<segment>`. */
-const DEPTH_MAX = 4;
+/** Our deepest files are `<topic>/<partition>/<segment>`. */
+const DEPTH_MAX = 3;
 /** A few milliseconds. With asynchronous calls, a burst could fill the disk before a busy thread has the result. */
 const FILES_PER_TURN = 500;
 
-export async function usageOf(path: string): Promise<DiskUsage> {
+export async function usageOf(folders: readonly Folder[]): Promise<DiskUsage> {
   const usage = { ownBytes: 0, largestSegmentBytes: 0, topics: new Map<string, number>(), stores: 0, ensemble: 0 };
   let count = 0;
-  for (const names of filesIn(path, [])) {
-    if (++count % FILES_PER_TURN === 0) await nextTurn();
-    const [folder, topic = ''] = names;
-    const bytes = orElse(0, () => fs.statSync(join(path, ...names)).size);
-    if (folder === 'stores') usage.stores += bytes;
-    else if (folder === 'events' && names.length === DEPTH_MAX) {
-      usage.topics.set(topic, (usage.topics.get(topic) ?? 0) + bytes);
-      usage.largestSegmentBytes = Math.max(usage.largestSegmentBytes, bytes);
-    } else if (names.includes('version-2')) usage.ensemble += bytes;
-    else continue;
-    usage.ownBytes += bytes;
+  for (const { holds, path } of folders) {
+    for (const names of filesIn(path, [])) {
+      if (++count % FILES_PER_TURN === 0) await nextTurn();
+      const [topic = ''] = names;
+      const bytes = orElse(0, () => fs.statSync(join(path, ...names)).size);
+      usage.ownBytes += bytes;
+      if (holds !== 'topics') usage[holds] += bytes;
+      else if (names.length === DEPTH_MAX) {
+        usage.topics.set(topic, (usage.topics.get(topic) ?? 0) + bytes);
+        usage.largestSegmentBytes = Math.max(usage.largestSegmentBytes, bytes);
+      }
+    }
   }
   return usage;
 }

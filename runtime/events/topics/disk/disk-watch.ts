@@ -1,13 +1,13 @@
 /**
- * Watches the disk of the data directory, logs each change of its level, and tells writers whether they may go on (E380).
+ * Watches one disk, logs each change of its level, and tells writers whether they may go on (E380).
  *
- * A timer would be too slow for a burst, so each caller looks at the free space if the last look could be outdated. The size of the
- * data directory takes longer to measure, and is only needed once the disk may be low.
+ * A timer would be too slow for a burst, so each caller looks at the free space if the last look could be outdated. The size of our
+ * data takes longer to measure, and is only needed once the disk may be low.
  */
 
 import {
+  commitFits,
   type DiskFacts,
-  type DiskGate,
   type DiskLevel,
   isAtLeast,
   levelOf,
@@ -19,7 +19,7 @@ import { diskProblem, FIXES, partText, sizeText } from '../../../../core/events/
 import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { spaceAt } from '../../../kit/free-space.ts';
 import type { Seams } from '../../shared/seams.ts';
-import { type DiskUsage, usageOf } from './disk-usage.ts';
+import { type DiskUsage, type Folder, usageOf } from './disk-usage.ts';
 
 /** Until the next look, the fastest writer (1 GB per second) takes at most a sixteenth of the free space. */
 const FREE_BYTES_PER_MS = 16_000_000;
@@ -30,19 +30,27 @@ const PAUSE = { factor: 10, maxMs: 10_000 };
 const REMIND_MS = 6 * 3_600_000;
 const LARGEST_COUNT = 3;
 
-interface DiskWatchOptions {
-  readonly dataDir: string;
+export interface Volume {
+  /** A directory on it. */
+  readonly path: string;
+  readonly folders: readonly Folder[];
+}
+
+export interface DiskWatchOptions {
   readonly seams: Seams;
   readonly fixOf: (topic: string) => string;
   /** `rules` has changed. */
   readonly onChange: () => void;
 }
 
-export class DiskWatch implements DiskGate {
+export class DiskWatch {
   rules: { readonly level: DiskLevel; readonly segmentBytesMax: number | null } = {
     level: 'ok',
     segmentBytesMax: null,
   };
+  /** Its level never passes `low`. */
+  readonly onlyWarns: boolean;
+  readonly #volume: Volume;
   readonly #options: DiskWatchOptions;
   #facts: DiskFacts | null = null;
   #usage: DiskUsage | null = null;
@@ -51,7 +59,9 @@ export class DiskWatch implements DiskGate {
   #measured = { freeBytes: Infinity, nextMs: -Infinity };
   #logged: { readonly level: DiskLevel; readonly atMs: number } = { level: 'ok', atMs: 0 };
 
-  constructor(options: DiskWatchOptions) {
+  constructor(volume: Volume, options: DiskWatchOptions) {
+    this.onlyWarns = volume.folders.every(({ holds }) => holds === 'ensemble');
+    this.#volume = volume;
     this.#options = options;
   }
 
@@ -68,7 +78,12 @@ export class DiskWatch implements DiskGate {
     if (isAtLeast(this.rules.level, wanted)) return this.#problemOf(facts);
     // They may reach into the reserve, so that the level, the log and the status follow before anything is refused.
     if (comingBytes === 0 || facts.freeBytes - comingBytes >= 0.75 * reserveOf(facts)) return null;
-    return `the disk is too full for ${sizeText(comingBytes)} of events at once: ${this.#options.dataDir} has ${sizeText(facts.freeBytes)} free, and the reserve is ${sizeText(reserveOf(facts))}`;
+    return `the disk is too full for ${sizeText(comingBytes)} of events at once: ${this.#volume.path} has ${sizeText(facts.freeBytes)} free, and the reserve is ${sizeText(reserveOf(facts))}`;
+  }
+
+  fits(bytes: number, unsavedBytes: number): boolean {
+    this.look();
+    return this.#facts === null || commitFits(this.#facts, bytes, unsavedBytes);
   }
 
   /** Null if the file system does not report its space. */
@@ -87,15 +102,16 @@ export class DiskWatch implements DiskGate {
   }
 
   look(): void {
-    const { dataDir, seams, onChange } = this.#options;
+    const { seams, onChange } = this.#options;
     const nowMs = seams.clock.elapsedMs();
     if (nowMs < this.#nextLookMs) return;
-    const space = spaceAt(dataDir);
+    const space = spaceAt(this.#volume.path);
     const freeBytes = space?.freeBytes ?? Infinity;
     this.#nextLookMs = nowMs + Math.min(LOOK_MS_MAX, 1 + freeBytes / FREE_BYTES_PER_MS);
     const { ownBytes = 0, largestSegmentBytes = 0 } = this.#usage ?? {};
     this.#facts = space && { ...space, ownBytes, largestSegmentBytes };
-    const level = this.#facts === null ? 'ok' : levelOf(this.#facts, this.rules.level);
+    const found = this.#facts === null ? 'ok' : levelOf(this.#facts, this.rules.level);
+    const level = this.onlyWarns && found !== 'ok' ? 'low' : found;
     const segmentBytesMax = segmentBytesFor(freeBytes);
     if (level !== this.rules.level || segmentBytesMax !== this.rules.segmentBytesMax) {
       this.rules = { level, segmentBytesMax };
@@ -106,12 +122,12 @@ export class DiskWatch implements DiskGate {
 
   /** The log waits for it, so that it has the sizes of this moment. */
   async #measureIfDue(freeBytes: number, nowMs: number): Promise<void> {
-    const { dataDir, seams } = this.#options;
+    const { seams } = this.#options;
     const hasChanged = Math.abs(freeBytes - this.#measured.freeBytes) > freeBytes / 32;
     const isNews = this.#isNews;
     if (nowMs < this.#measured.nextMs + (isNews ? -PAUSE.maxMs : hasChanged ? 0 : MEASURE_EVERY_MS)) return;
     this.#measured = { freeBytes, nextMs: Infinity };
-    this.#usage = await usageOf(dataDir);
+    this.#usage = await usageOf(this.#volume.folders);
     this.#nextLookMs = -Infinity;
     this.look();
     const endMs = seams.clock.elapsedMs();
@@ -132,7 +148,7 @@ export class DiskWatch implements DiskGate {
     if (!this.#isNews && (level === 'ok' || nowMs < before.atMs + REMIND_MS)) return;
     this.#logged = { level, atMs: nowMs };
     const { log } = this.#options.seams;
-    const free = `the disk has ${sizeText(this.#facts.freeBytes)} free`;
+    const free = `the disk of ${this.#volume.path} has ${sizeText(this.#facts.freeBytes)} free`;
     if (isAtLeast(level, before.level) || isAtLeast(level, 'full'))
       log.warn([this.#problemOf(this.#facts), ...this.#largest().map(partText)].join('; '));
     // A warning, so that it shows wherever the refusal did.
@@ -141,7 +157,11 @@ export class DiskWatch implements DiskGate {
   }
 
   #problemOf(facts: DiskFacts): string | null {
-    return diskProblem(this.rules.level, { ...facts, path: this.#options.dataDir, reserveBytes: reserveOf(facts) });
+    return diskProblem(this.rules.level, {
+      ...facts,
+      path: this.#volume.path,
+      reserveBytes: this.onlyWarns ? null : reserveOf(facts),
+    });
   }
 
   #largest(): DiskStatus['largest'] {

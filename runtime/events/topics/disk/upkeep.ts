@@ -7,7 +7,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicLog } from '../topic-log.ts';
-import { DiskWatch } from './disk-watch.ts';
+import { type Directories, Disks } from './disks.ts';
 import { keepHandledMsOf, removeHandled } from './handled-retention.ts';
 
 const TICK_MS = 1000;
@@ -16,7 +16,7 @@ const REMOVE_EVERY_MS = 60_000;
 
 interface UpkeepOptions {
   /** Absent in memory. */
-  readonly dataDir?: string | undefined;
+  readonly directories?: Directories | undefined;
   readonly topics: ReadonlyMap<string, TopicLog>;
   /** Those with offsets or members. */
   readonly groupsOf: (topic: string) => Promise<readonly string[]>;
@@ -38,16 +38,16 @@ interface Removals {
 export type ReadersOf = (topic: string) => readonly string[] | null;
 
 export class Upkeep {
-  readonly disk: DiskWatch | null;
+  readonly disk: Disks | null;
   readonly #options: UpkeepOptions;
   readonly #purposes = new WeakMap<TopicLog, StepContext['purpose']>();
   readonly #removals = new WeakMap<TopicLog, Removals>();
 
   constructor(options: UpkeepOptions) {
-    const { dataDir, seams, topics } = options;
+    const { directories, seams, topics } = options;
     const onChange = (): void => topics.forEach(sendRules);
     this.#options = options;
-    this.disk = dataDir ? new DiskWatch({ dataDir, seams, onChange, fixOf: (topic) => this.#fixOf(topic) }) : null;
+    this.disk = directories ? new Disks(directories, { seams, onChange, fixOf: (topic) => this.#fixOf(topic) }) : null;
   }
 
   /** Its timer does not keep the process alive. */

@@ -36,6 +36,8 @@ export function completePropagator(given: AppendingPropagator) {
     append: (events: readonly CloudEvent[]) => given.append?.(events) ?? null,
     scan: (signal: AbortSignal) => given.scan?.(signal) ?? [],
     scanFrom: (start: ScanStart, signal: AbortSignal) => given.scanFrom?.(start, signal) ?? Promise.resolve(null),
+    scanPartition: (partition: number, from: number, signal: AbortSignal) =>
+      given.scanPartition?.(partition, from, signal) ?? missing('scanPartition'),
     cursor: (from: 'start' | 'end', signal: AbortSignal) => given.cursor?.(from, signal) ?? missing('cursor'),
     writtenEnds: () => given.writtenEnds?.() ?? missing('writtenEnds'),
     dedupeMs: (): number => given.dedupeMs?.() ?? 0,

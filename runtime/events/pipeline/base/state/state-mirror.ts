@@ -139,6 +139,10 @@ export class StateMirror {
     return this.#store.unsavedBytes > 2 * (this.#store.unsavedBytesMax ?? Infinity);
   }
 
+  get unsavedBytes(): number {
+    return this.#store.unsavedBytes;
+  }
+
   get counts(): RecordCounts {
     return this.#records.counts;
   }
@@ -195,7 +199,8 @@ export class StateMirror {
   ): Promise<void> {
     const topic = await this.#options.topic?.own.create();
     if (this.#status === 'absent') await this.catchUp();
-    while (this.#hasUnsaved(1) && this.#memory.room < 0 && this.isReady) await this.#save();
+    while (this.#hasUnsaved(1) && this.#memory.room < 0 && this.isReady && !this.#mayFixSave(wanted))
+      await this.#save();
     const records = await this.whenReady(() => this.read((stored) => stored.toCommit(wanted)));
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
@@ -438,6 +443,11 @@ export class StateMirror {
     const { unsavedBytes, unsavedBytesMax = Infinity } = this.#store;
     this.#memory.bytes = unsavedBytes;
     return unsavedBytes > Math.min(share * (unsavedBytes + this.#memory.room), unsavedBytesMax);
+  }
+
+  /** A save that fails on a full disk may fit after an erase or an expiry, so those must not wait for it. */
+  #mayFixSave(records: readonly StoreRecord[]): boolean {
+    return this.problem !== null && records.every(({ text }) => text === null);
   }
 
   #saveSoon(): void {

@@ -84,7 +84,7 @@ export interface Commits {
 export interface CommitListener {
   onCommitted(commits: readonly Commit[]): void;
   onRefused(commit: Commit, error: unknown): void;
-  /** One of its events is stale or revoked. */
+  /** One of its events is stale or revoked, or the disk has no room for it. */
   onDiscarded(commit: Commit): void;
 }
 

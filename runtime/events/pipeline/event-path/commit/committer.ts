@@ -44,6 +44,7 @@ import {
   type Commits,
   lettersOf,
 } from './commit.ts';
+import { type DiskRoom, NoRoomError } from './disk-room.ts';
 import { Draft } from './draft.ts';
 import { type IndexIntake, IndexMoves } from './index-moves.ts';
 
@@ -74,6 +75,7 @@ interface CommitterOptions {
   readonly topics: Topics;
   readonly letters: DeadLetters;
   readonly replies: Replies;
+  readonly room: DiskRoom;
   readonly parts: readonly CommitPart[];
   /** Turns the events of a result's request tasks into requests. If it throws, the commit is refused. */
   readonly address: (commit: Commit) => void;
@@ -258,6 +260,10 @@ export class Committer implements Commits {
 
   #refuse(commit: Commit, error: unknown): void {
     const { seams, signal, letters, step, listener } = this.#options;
+    if (error instanceof NoRoomError && !isRetried(commit)) {
+      this.#causes.warn('a call runs again once there is space', { ...step, message: error.message });
+      return listener().onDiscarded(this.#undo(commit));
+    }
     if (!isRetried(commit) || error instanceof FencedError) return listener().onRefused(this.#undo(commit), error);
     const refusals = (this.#refusals.get(commit) ?? 0) + 1;
     this.#refusals.set(commit, refusals);
@@ -274,7 +280,7 @@ export class Committer implements Commits {
   }
 
   async #apply(group: readonly Commit[]): Promise<void> {
-    const { writer, intake } = this.#options;
+    const { writer, intake, room } = this.#options;
     const { kind, mirror } = intake.store;
     const { znodes, publishes, draft } = await this.#compose(group);
     const records = draft.records();
@@ -297,10 +303,12 @@ export class Committer implements Commits {
     };
     const write = (stored: readonly TopicEvents[]): Promise<void> =>
       writer.apply(znodes, { publishes: [...publishes, ...stored], settles, guards: [...guards], isCurrent });
+    const release = room.claim(group, records);
     this.#publishes = publishes;
     try {
       await (isStored ? mirror.commit(records, write) : write([]));
     } finally {
+      release();
       this.#publishes = [];
     }
     if (!isStored && records.length > 0) mirror.apply(records);

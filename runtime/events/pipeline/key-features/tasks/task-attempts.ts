@@ -174,9 +174,10 @@ export class TaskAttempts {
     if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return null;
     const { freeBytes } = disk;
     const isWriting = intake.store.mirror.isSaveLate || outcomes.heldChars > unwrittenBytesFor(freeBytes);
-    const isCrowded = isWriting || this.size >= runningTasksFor(freeBytes);
+    const isCrowded = isWriting || this.size >= (disk.problemAt('tight') === null ? runningTasksFor(freeBytes) : 1);
     return (
-      disk.problemAt('tight') ?? (isCrowded ? 'the disk has little room for results, so fewer tasks run at once' : null)
+      disk.problemAt('critical') ??
+      (isCrowded ? 'the disk has little room for results, so fewer tasks run at once' : null)
     );
   }
 

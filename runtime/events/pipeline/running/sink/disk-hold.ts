@@ -1,34 +1,67 @@
 /**
- * What a pipeline may not start because of its disk (E380). Timers free space, so they stop last.
+ * What a pipeline may not start because of its disk (E380). Timers free space, so they pass a backlog that is held for long.
  *
  * Results that are not written yet don't show in the free space. So on a small disk, few of them may be on their way.
  */
 
-import { SMALL_DISK_BYTES, unwrittenBytesFor } from '../../../../../core/events/disk/disk-level.ts';
-import type { Intake } from '../../event-path/intake/intake.ts';
+import { SMALL_COMMIT_BYTES, SMALL_DISK_BYTES, unwrittenBytesFor } from '../../../../../core/events/disk/disk-level.ts';
+import { DiskRoom } from '../../event-path/commit/disk-room.ts';
 import { taskCountsOf } from '../../key-features/tasks/task-status.ts';
 import type { Tasks } from '../../key-features/tasks/tasks.ts';
+import { TimerSweep, type TimerSweepOptions } from './timer-sweep.ts';
 
-/** With tasks, those have the large results. A few events must not keep runs from expiring. */
+/** With tasks, those have the large results. A few events must not keep runs from ending. */
 const HARMLESS_EVENTS = 100;
-/** The assumed size of a handler's result. */
-const RESULT_BYTES = 32 << 10;
 
-export interface DiskHold {
-  readonly holds: 'tasks' | 'everything';
-  /** Null if it only waits for its own tasks and writes. */
-  readonly problem: string | null;
+interface DiskHoldOptions extends TimerSweepOptions {
+  readonly tasks: Tasks | null;
 }
 
-/** Null unless work waits for the disk. */
-export function diskHoldOf(intake: Intake, tasks: Tasks | null): DiskHold | null {
-  const { scheduler, feed, store, topic } = intake;
-  const disk = topic.propagator.diskGate;
-  if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return null;
-  const [problem, unwrittenMax] = [disk.problemAt('tight'), unwrittenBytesFor(disk.freeBytes)];
-  const { isSaveLate } = store.mirror;
-  const hasBacklog = scheduler.credits - scheduler.creditsAside + feed.backlog.size > (tasks ? HARMLESS_EVENTS : 0);
-  if (hasBacklog && (isSaveLate || disk.problemAt('critical') !== null)) return { holds: 'everything', problem };
-  if (scheduler.counts.committing * RESULT_BYTES > unwrittenMax) return { holds: 'everything', problem: null };
-  return tasks?.attempts.diskProblem && taskCountsOf(intake).open > 0 ? { holds: 'tasks', problem } : null;
+export class DiskHold {
+  readonly room: DiskRoom;
+  readonly #options: DiskHoldOptions;
+  /** Null unless the backlog is held. */
+  #sweep: TimerSweep | null = null;
+
+  constructor(options: Omit<DiskHoldOptions, 'room'>) {
+    const { topic, store } = options.intake;
+    this.room = new DiskRoom(topic.propagator.diskGate, store.mirror);
+    this.#options = { ...options, room: this.room };
+  }
+
+  /** Null unless work waits for space. */
+  get problem(): string | null {
+    const { intake, tasks, room } = this.#options;
+    const disk = intake.topic.propagator.diskGate;
+    if (disk === undefined) return null;
+    if (this.#sweep?.isRunning && intake.scheduler.isHeld) return disk.problemAt('low') ?? room.problem;
+    if (this.#holdsBacklog) return disk.problemAt('tight') ?? room.problem;
+    const holdsTasks = tasks?.attempts.size === 0 && tasks.attempts.diskProblem && taskCountsOf(intake).open > 0;
+    return holdsTasks ? disk.problemAt('tight') : null;
+  }
+
+  /** @returns what may start */
+  step(elapsedMs: number): 'everything' | 'timers' | 'nothing' {
+    const { scheduler, topic } = this.#options.intake;
+    // A sweep finishes first, or the backlog would take the first free space and hold up the other timers again.
+    const isSweeping = this.#sweep?.isRunning === true && topic.propagator.diskGate?.problemAt('low') != null;
+    scheduler.isHeld = this.#holdsBacklog || isSweeping;
+    this.#sweep =
+      scheduler.isHeld || this.#sweep?.isRunning ? (this.#sweep ?? new TimerSweep(this.#options, elapsedMs)) : null;
+    this.#sweep?.step(elapsedMs);
+    const freeBytes = topic.propagator.diskGate?.freeBytes ?? Infinity;
+    const unwrittenBytes = scheduler.counts.committing * SMALL_COMMIT_BYTES;
+    if (freeBytes < SMALL_DISK_BYTES && unwrittenBytes > unwrittenBytesFor(freeBytes)) return 'nothing';
+    return scheduler.isHeld ? 'timers' : 'everything';
+  }
+
+  get #holdsBacklog(): boolean {
+    const { intake, tasks, room } = this.#options;
+    const { scheduler, feed, store, topic } = intake;
+    const disk = topic.propagator.diskGate;
+    if (room.problem !== null) return true;
+    if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return false;
+    const hasBacklog = scheduler.credits - scheduler.creditsAside + feed.backlog.size > (tasks ? HARMLESS_EVENTS : 0);
+    return hasBacklog && (store.mirror.isSaveLate || disk.problemAt('critical') !== null);
+  }
 }

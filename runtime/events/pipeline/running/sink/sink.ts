@@ -59,7 +59,7 @@ import { Tasks } from '../../key-features/tasks/tasks.ts';
 import { fairnessOf } from '../../key-features/tenants/fairness.ts';
 import { waitingTenants } from '../../key-features/tenants/tenant-status.ts';
 import type { BlockWatch } from './block-watch.ts';
-import { diskHoldOf } from './disk-hold.ts';
+import { DiskHold } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import { WorkMeter } from './work-meter.ts';
 
@@ -134,6 +134,7 @@ export class Sink implements IntakeReader {
   readonly #cancels: Cancels;
   readonly #entries: KeyEntries;
   readonly #gate: StartGate;
+  readonly #disk: DiskHold;
   readonly #steps: readonly SinkStep[];
   /** Default: the handler's limiter, if it has one. */
   readonly #limiterOf: (name?: string) => LimiterMember | null;
@@ -190,7 +191,14 @@ export class Sink implements IntakeReader {
       this.replies,
       options.timeline,
     ];
-    this.#committer = new Committer({ ...common, parts, address, listener: () => this.#executor });
+    this.#disk = new DiskHold({ ...common, tasks: this.tasks });
+    this.#committer = new Committer({
+      ...common,
+      room: this.#disk.room,
+      parts,
+      address,
+      listener: () => this.#executor,
+    });
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
     this.#executor = this.#newExecutor(onChange);
@@ -393,8 +401,8 @@ export class Sink implements IntakeReader {
     const { counts, ready } = this.#scheduler;
     const { waitingSinceMs, problem: commitProblem, index } = this.#committer;
     const nowMs = seams.clock.elapsedMs();
-    const disk = diskHoldOf(intake, this.tasks);
-    if (disk?.problem != null) return { cause: 'commit-waits', detail: disk.problem };
+    const { problem: diskProblem } = this.#disk;
+    if (diskProblem !== null) return { cause: 'commit-waits', detail: diskProblem };
     return stallOf({
       readProblem: intake.problem,
       loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
@@ -556,6 +564,7 @@ export class Sink implements IntakeReader {
       this.#options.replies.onErased(keys);
     } finally {
       this.#isErasingEntries = false;
+      this.#disk.room.forget();
       this.tasks?.onErasing(null);
       this.onChange();
     }
@@ -701,9 +710,11 @@ export class Sink implements IntakeReader {
   }
 
   #start(now: Instant, pass: Pass): void {
-    pass.waitsForDisk = diskHoldOf(this.intake, this.tasks)?.holds === 'everything';
-    pass.mayStart = !this.isPaused && !pass.waitsForDisk && !this.#entries.isFull && !this.#isErasingEntries;
-    if (pass.mayStart && this.#tick === 'waiting') this.#executor.start(now);
+    const allowed = this.#disk.step(now.elapsedMs);
+    const isOpen = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;
+    pass.waitsForDisk = allowed !== 'everything';
+    pass.mayStart = isOpen && !pass.waitsForDisk;
+    if (isOpen && allowed !== 'nothing' && this.#tick === 'waiting') this.#executor.start(now);
     if (pass.mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     this.#executor.settleExpired();
   }
