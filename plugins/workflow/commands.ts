@@ -28,10 +28,14 @@ export function isCommand({ type }: CloudEvent): boolean {
 /**
  * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
  * The request that follows it has that name in `unless`, so it acts only if the worker does not know the name, as during a rename.
+ * That request needs a worker, so a process that can publish without one adds the former name to `to`.
  */
 export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
   const { to, unless } = propertiesOf(event.data);
-  const isOurs = (address: unknown): boolean => pipelineNames.includes(propertiesOf(address).pipeline);
+  const isOurs = (address: unknown): boolean => {
+    const { pipeline, formerly = pipeline } = propertiesOf(address);
+    return pipelineNames.includes(pipeline) || pipelineNames.includes(formerly);
+  };
   return replyId === undefined ? isOurs(to) : !isOurs(unless);
 }
 

@@ -1,6 +1,7 @@
 /** Old and new versions share a data directory while a deploy renames their pipeline. */
 
-import { type Configuration, type JoinedRuntime, joinRuntime } from 'threadkeeper';
+import { type Configuration, defineApp, type JoinedRuntime, joinRuntime } from 'threadkeeper';
+import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { unknownPipelineIn } from '../../core/events/results/unknown-pipeline.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
@@ -64,6 +65,26 @@ t('each version uses its own name: before the takeover, after it, and after a ro
   await next.runtime.stop();
   await late.use(40);
   await old.use(50);
+});
+
+t('a cancel under the new name reaches a worker that comes back with the old one', async () => {
+  const flowOf = (name: string) =>
+    defineWorkflow({ name, topic: 'in', version: 1, run: (_, { waitFor }) => waitFor('go') });
+  const [order, purchase] = [flowOf('order'), flowOf('purchase')];
+  const ensemble = { clientPort: 0, replicas: 1, dataDir: `${directory.path}/cancel` };
+  const config = { ensemble, pipelines: [{ name: 'purchase', formerly: 'order' }] };
+  const web = defineApp({ handlers: [purchase], config, pipelines: false, signals: false, log: () => {} });
+  try {
+    await runsOf(web, purchase).start(1, { key: 'k' });
+    await runsOf(web, purchase).cancel('k');
+  } finally {
+    await web.stop();
+  }
+  const pipelines = [{ name: 'order', topic: 'in', handler: order }];
+  const worker = await joinRuntime({ config: { ensemble, propagator: 'log', pipelines }, log: () => {} });
+  joined.push(worker);
+  await runsOf(worker, order).send('k', 'go');
+  await assert.rejects(runsOf(worker, order).result('k'), /is cancelled/);
 });
 
 t.run();

@@ -12,7 +12,7 @@ import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort, untilAborted } from '../../kit/race-abort.ts';
 import { BehaviorSubject, Observable } from '../../kit/rxjs.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
-import { withFormerName } from '../operations/former-names.ts';
+import { withFormerAddress, withFormerName } from '../operations/former-names.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { Runtime } from '../runtime.ts';
@@ -86,6 +86,14 @@ export class JoinedRuntime extends RemoteRuntime {
   /** The same as `stop`. */
   override async close(): Promise<void> {
     await this.stop();
+  }
+
+  /** Like `RemoteRuntime.publish`. */
+  override publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    return super.publish(topic, withFormerAddress(events, this.#succession.pipelines));
   }
 
   /** Like `RemoteRuntime.request`, but always sent with `onDuplicate: 'reply'`. */

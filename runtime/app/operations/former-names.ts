@@ -16,10 +16,24 @@ export function withCurrentNames<Params>(params: Params, all: PipelineNames): Pa
 /** The parameters to try after this error. Null if a former name would not help. */
 export function withFormerName<Params>(params: Params, error: unknown, all: PipelineNames): Params | null {
   const unknown = unknownPipelineIn(error);
-  const former = all.find(({ name }) => name === unknown)?.formerNames[0];
-  if (former === undefined || all.some(({ name }) => name === former)) return null;
+  const former = formerNameOf(unknown, all);
+  if (former === undefined) return null;
   const next = renamed(params, (name) => (name === unknown ? former : name));
   return next === params ? null : next;
+}
+
+/** The cancel of a run names its pipeline in its data, and the worker that reads it later may know only the former name. */
+export function withFormerAddress<Event>(event: Event, all: PipelineNames): Event {
+  const { type, data } = propertiesOf(event);
+  if (type !== 'threadkeeper.run.cancel') return event;
+  const { pipeline } = propertiesOf(propertiesOf(data).to);
+  const formerly = formerNameOf(pipeline, all);
+  return formerly === undefined ? event : { ...event, data: { ...propertiesOf(data), to: { pipeline, formerly } } };
+}
+
+function formerNameOf(pipeline: unknown, all: PipelineNames): string | undefined {
+  const former = all.find(({ name }) => name === pipeline)?.formerNames[0];
+  return all.some(({ name }) => name === former) ? undefined : former;
 }
 
 /** Returns the same object if no name changes. */
