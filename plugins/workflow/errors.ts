@@ -1,6 +1,6 @@
 /** Errors as a run stores them, and as it throws them again. */
 
-import { NonRetryableError } from '../../core/hooks/index.ts';
+import { NonRetryableError, RequestError } from '../../core/hooks/index.ts';
 import { StepError } from './context.ts';
 import { type ErrorRecord, labelOf, type StepRecord } from './run-state.ts';
 
@@ -8,6 +8,7 @@ const ERROR_MAX = 500;
 const STACK_MAX = 2000;
 const CAUSES_MAX = 5;
 export const USAGE_CODE = 'invalid-use';
+export const NO_REPLY_CODE = 'no-room-for-reply';
 
 /** The workflow uses its context wrongly, so a retry cannot help. */
 export class UsageError extends NonRetryableError {
@@ -25,6 +26,13 @@ export function isDeclared(error: unknown): boolean {
     error instanceof StepError ||
     (isFinal && !(error instanceof UsageError) && propertiesOf(error).isFromRuntime !== true)
   );
+}
+
+/** Refuses a caller although the run has not failed. The cause tells a parent so, which is then held instead of undone. */
+export function noReplyError(message: string): RequestError {
+  return Object.assign(new RequestError('failed', message), {
+    cause: errorOf({ name: 'Error', message, code: NO_REPLY_CODE }),
+  });
 }
 
 export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'> {

@@ -8,7 +8,16 @@ import {
   withTraceOf,
 } from '../../core/hooks/index.ts';
 import type { CallOptions } from './context.ts';
-import { failureOf, messageOf, propertiesOf, stackOf, stepErrorOf, USAGE_CODE, UsageError } from './errors.ts';
+import {
+  failureOf,
+  messageOf,
+  NO_REPLY_CODE,
+  propertiesOf,
+  stackOf,
+  stepErrorOf,
+  USAGE_CODE,
+  UsageError,
+} from './errors.ts';
 import { callIdOf, causeIn } from './ids.ts';
 import { faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
@@ -23,6 +32,8 @@ const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline', 'undo', 'onExhauste
 const FINAL: readonly unknown[] = ['failed', 'cancelled', 'timeout', 'expired'];
 /** A schema has refused the event or the state, as after a deploy. */
 const INVALID: readonly unknown[] = [USAGE_CODE, 'invalid-event', 'invalid-state'];
+const SAME_EVENT =
+  '. A retry repeats the same event: to send a corrected one, first discard its dead letter on the web page';
 
 export function emit(replay: Replay, name: string, topic: TopicRef, event: EventInit): void {
   const request = new Emit(replay, 'emit', name, topic, event);
@@ -172,16 +183,20 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
   const failure = { ...failureOf(error), stack: stackOf(error.cause) };
   const { name, code } = propertiesOf(error.cause);
   const isOpen = run.isVersioned && error.code === 'dead-letter';
-  const isFinal = FINAL.includes(error.code) || (name === 'NonRetryableError' && !INVALID.includes(code));
+  const isUnanswered = code === NO_REPLY_CODE;
+  if (isUnanswered) record.isUncertain = true;
+  const isFinal =
+    (FINAL.includes(error.code) && !isUnanswered) || (name === 'NonRetryableError' && !INVALID.includes(code));
   if (run.isVersioned && !isFinal && !isLate && !record.throwsIfExhausted) {
     if (!isOpen) Object.assign(record, { task: undefined, repeat: (record.repeat ?? 0) + 1 });
+    else if (INVALID.includes(code)) failure.error += SAME_EVENT;
     return error.code === 'discarded' ? void run.save(record) : run.hold(record, failure);
   }
   if (isOpen) run.abortTask(record);
   // After a timeout the child may still run, and so may a dead letter. So a failure of the run cancels it.
-  if (error.code !== 'timeout' && !(isOpen && !isFinal)) delete record.cancel;
+  if (error.code !== 'timeout' && !isUnanswered && !(isOpen && !isFinal)) delete record.cancel;
   if (error.isUncertain) record.isUncertain = true;
-  else if (isLate) record.hasNoEffect = true;
+  else if (isLate && !record.isUncertain) record.hasNoEffect = true;
   run.end(record, isLate ? 'abandoned' : 'failed', failure);
 }
 

@@ -14,6 +14,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Handling, RequestError } from '../../core/hooks/index.ts';
 import { cancelText } from './commands.ts';
 import { keepEvent, storedAtMsOf, takeEarlyCancel } from './early-events.ts';
+import { noReplyError } from './errors.ts';
 import { digestOf, idsOfRun } from './ids.ts';
 import type { BegunJobs } from './job-rules.ts';
 import { keepOutcome } from './results.ts';
@@ -163,9 +164,9 @@ function refuse({ replies, cached }: Turn, { type }: CloudEvent, caller: string 
 
 function addCaller({ run, replies }: Turn, callers: string[], caller: string | null): void {
   if (caller === null || callers.push(caller) <= CALLERS_MAX) return;
-  // Rejects the oldest caller, except a parent workflow, which the error would undo.
+  // Rejects the oldest caller, except a parent workflow, which the error would stop.
   const [to] = callers.splice(run.start?.event.workflowcall === undefined ? 0 : 1, 1);
-  replies.push({ to, error: 'too many requests wait for this run: send yours again' });
+  replies.push({ to, error: noReplyError('too many requests wait for this run: try again once it has ended') });
 }
 
 /** The number of the run that this start has led to before. */

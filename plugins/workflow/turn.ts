@@ -20,7 +20,16 @@ import {
 } from '../../core/hooks/index.ts';
 import type { CachedRun, RunningAttempt } from './cache.ts';
 import { StepError } from './context.ts';
-import { isDeclared, messageOf, propertiesOf, recordOf, stackOf, UnsupportedError, UsageError } from './errors.ts';
+import {
+  isDeclared,
+  messageOf,
+  noReplyError,
+  propertiesOf,
+  recordOf,
+  stackOf,
+  UnsupportedError,
+  UsageError,
+} from './errors.ts';
 import { noteConsumed } from './fit.ts';
 import { failureOfJob, isExhaustedJob, resetJob } from './job-rules.ts';
 import { stuckText } from './old-rules/dead-letter.ts';
@@ -171,10 +180,8 @@ export class Turn {
 
   #refusal(fault: string | null): RequestError {
     const { status, error, stuck } = this.run.head;
-    const message =
-      status === 'done'
-        ? `the run is done, but ${fault}: read its result with stateOf`
-        : [error, stuck && stuckText(stuck)].filter(Boolean).join('; then ');
+    if (status === 'done') return noReplyError(`the run is done, but ${fault}: read its result with stateOf`);
+    const message = [error, stuck && stuckText(stuck)].filter(Boolean).join('; then ');
     const reason = status === 'cancelled' ? status : isExhaustedJob(this.run) ? 'dead-letter' : 'failed';
     return Object.assign(
       new RequestError(reason, message),

@@ -65,6 +65,9 @@ async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
 export async function findUndo(cached: CachedRun, record: StoredStep): Promise<Step | string> {
   const skipped = cached.run.isVersioned ? undefined : await skipTo(cached, record);
   const replay = await cached.replayed();
+  // Older code may have a step of this name, whose undo reverses something else.
+  const isNewer = (cached.run.head.version ?? 0) > (cached.services.workflow.version ?? 0);
+  if (isNewer && replay.misfit !== null) return replay.misfit;
   // Replays past the step too, because its undo may use variables that `run` assigns later.
   while (await replay.settleNext());
   return stepWithUndo(replay, record) ?? whyMissing(replay, record, skipped);

@@ -2,6 +2,7 @@
 
 import { type CloudEvent, defineHandler, fields, NonRetryableError, number } from '../../../../core/hooks/index.ts';
 import {
+  defineJob,
   defineWorkflow,
   type FullContext,
   type RunContext,
@@ -179,6 +180,59 @@ t('a run keeps the version that it began with, and older code holds it', async (
   await retry();
   await send('go', 0, { partitionkey: 'old' });
   assert.equal([(await state()).result, (await state('old')).result], [2, 0]);
+});
+
+t('after a rollback, a cancel does not undo a newer run with the older code', async () => {
+  const chargeAt =
+    (provider: string): Run =>
+    ({ step, waitFor }) =>
+      step('charge', () => {}, { undo: () => calls.push(`refund at ${provider}`) }).then(() => waitFor('go'));
+  await open(chargeAt('new'), { version: 2 });
+  await send('start');
+  code = chargeAt('old');
+  await restart({ version: 1 });
+  await send('cancel');
+  assert.equal([await status(), calls], ['held', []]);
+  assert.match((await state()).error ?? '', /the run has version 2, and the code has 1/);
+  code = chargeAt('new');
+  await restart({ version: 2 });
+  await retry();
+  assert.equal([await status(), calls], ['cancelled', ['refund at new']]);
+});
+
+for (const [parents, size] of [
+  [102, 1],
+  [9, 3_900_000],
+] as const)
+  t(`a child that cannot reply to ${parents} parents holds the rest, and undoes none`, async () => {
+    await open(async ({ key, call, waitFor }) =>
+      key === 'k'
+        ? await waitFor('go').then(() => 'x'.repeat(size))
+        : (await call('shared', 'in', { type: 'start', partitionkey: 'k' }, { undo: () => calls.push(key) })) ===
+          'x'.repeat(size),
+    );
+    for (let n = 0; n < parents; n += 1) await send('start', 0, { partitionkey: `p${n}` });
+    await send('go');
+    assert.equal(await topology.countStates('flow', { by: 'status' }), { done: parents - 1, held: 2 });
+    const held: string[] = [];
+    for await (const { key } of topology.states('flow', { where: { status: 'held' } })) held.push(key);
+    const [retried = '', cancelled] = held;
+    await retryRun(topology, 'flow', retried);
+    await send('cancel', 0, { partitionkey: cancelled });
+    await topology.advance(1000);
+    assert.equal([(await state(retried)).result, calls], [true, [cancelled]]);
+  });
+
+t('a call whose event is refused says how to send a corrected one', async () => {
+  const mail = { name: 'mail', topic: 'mail', handler: defineJob({ name: 'mail', run: () => calls.push('sent') }) };
+  await open(({ call }) => call('mail', 'mail', due), {}, [mail]);
+  await send('start');
+  code = ({ call }) => call('mail', 'mail', { ...due, type: 'start' });
+  await retry();
+  assert.match((await state()).error ?? '', /discard its dead letter/);
+  await topology.redrive('mail', { to: 'out' });
+  await retry();
+  assert.equal([await status(), calls], ['done', ['sent']]);
 });
 
 t('more steps than one commit holds still fit after a restart, and one retry releases them all', async () => {
