@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { type CloudEvent, type Runtime, start } from '../../runtime/app/index.ts';
+import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -204,6 +205,27 @@ t(
     await reports(/row 3 stays in blobs/);
   },
 );
+
+t('an invalid row stays if the dead-letter topic cannot take it whole', async () => {
+  const broker = await startTestEnsemble({ replicas: 1, kafka: true });
+  try {
+    const propagator = { use: 'kafka', options: { brokers: broker.kafka.bootstrapServers, eventBytesMax: 2000 } };
+    const handler = { ...configOf().pipelines[0]?.handler, deadLetter: { topic: 'small' } };
+    const config = { ...configOf({ handler }), topics: { small: { propagator } } };
+    await database.query(`INSERT INTO outbox (type, data) VALUES ('', '"${'x'.repeat(3000)}"'); ${insert('ada', 1)}`);
+    runtime = await start({ config, log: () => undefined });
+    const stall = async () => JSON.stringify((await runtime?.statusOf('shop'))?.stall);
+    await eventually(async () => /dead letter of event 1 .*too large for topic small/.test(await stall()));
+    assert.is((await database.query('SELECT 1 FROM outbox')).length, 2);
+    await database.query('DELETE FROM outbox WHERE id = 1');
+    await runtime.close();
+    runtime = await start({ config, log: () => undefined });
+    assert.equal(await stateOf('ada'), [1]);
+  } finally {
+    await runtime?.close();
+    await broker.close();
+  }
+});
 
 t('settings that could lose the event of a deleted row are refused', async () => {
   await assert.rejects(start({ config: configOf({ propagator: 'memory' }) }), /log or kafka/);

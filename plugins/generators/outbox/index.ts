@@ -26,8 +26,8 @@
  * `aggregate_id` for the key. Any other column is left out, with a warning.
  *
  * A row that is not a valid event becomes a dead letter, with those other columns in its attribute `columns`. If it has more than 64 KiB,
- * it stays in the table instead, and `status` names it. If you restore a backup of Threadkeeper, the events after it are lost like any
- * others, because their rows are gone.
+ * it stays in the table instead, and `status` names it. If the dead-letter topic refuses a smaller one, it stays and the generator fails.
+ * If you restore a backup of Threadkeeper, the events after it are lost like any others, because their rows are gone.
  */
 
 import { checked, defineGenerator, fields, json, number, type StepContext, text } from 'threadkeeper/plugin';

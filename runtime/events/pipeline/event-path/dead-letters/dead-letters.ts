@@ -46,6 +46,8 @@ export class DeadLetters {
   /** During a `recount`: the identities of the new ones. */
   #added: Set<string> | null = null;
   #place: LettersTopic;
+  /** Why the pipeline's own topic was given up. */
+  #creationFault: string | null = null;
   readonly #options: DeadLettersOptions;
   readonly #log: CauseLog;
   #letters: DeadLetter[] = [];
@@ -70,6 +72,7 @@ export class DeadLetters {
   /** Changes the topic for later dead letters. Those in memory stay. */
   redirect(topic: LettersTopic): void {
     this.#place = topic;
+    this.#creationFault = null;
   }
 
   /** What a transaction has to publish for these letters; nothing if the topic has no transactions. Call `add` after the commit. */
@@ -81,12 +84,21 @@ export class DeadLetters {
   /**
    * Writes dead letters outside a transaction: to their topic first, then to memory. Those that the topic does not accept are kept in
    * memory only, and logged. Rejects with the signal's reason.
+   * @param wholeOrFail  rejects instead, also if a letter would lack its event, so that the event's source keeps it
    */
-  async write(lost: readonly DeadLetter[], signal: AbortSignal): Promise<void> {
+  async write(lost: readonly DeadLetter[], signal: AbortSignal, { wholeOrFail = false } = {}): Promise<void> {
     const { topics, seams } = this.#options;
     const topic = lost.length === 0 ? null : await this.#open();
     const events = topic === null ? [] : lost.map((letter) => this.eventOf(letter));
-    const warn = (message: string): void => seams.log.warn(`dead letters are kept in memory only: ${message}`);
+    const warn = (message: string): void => {
+      if (wholeOrFail) throw notStored(lost[0], message);
+      seams.log.warn(`dead letters are kept in memory only: ${message}`);
+    };
+    if (wholeOrFail) {
+      if (topic === null && this.#creationFault !== null) throw notStored(lost[0], this.#creationFault);
+      const cut = events.findIndex(({ data }) => propertiesOf(data).event === null);
+      if (cut >= 0) throw notStored(lost[cut], `it is too large for topic ${topic?.name}`);
+    }
     if (topic?.canPrepare === true) {
       await publishWithRetries(events, { topic, seams }, signal).catch((error: unknown) => {
         signal.throwIfAborted();
@@ -127,6 +139,7 @@ export class DeadLetters {
     await place.create().catch((error: unknown) => {
       if (this.#place !== place) return;
       this.#place = null;
+      this.#creationFault = `topic ${place.name} cannot be created: ${String(error)}`;
       this.#options.seams.log.warn(
         `dead letters are kept in memory only, and a restart loses them. Topic ${place.name} cannot be created: ${String(error)}`,
       );
@@ -205,6 +218,12 @@ export class DeadLetters {
   get #isStored(): boolean {
     return this.topic?.canPrepare === true;
   }
+}
+
+function notStored(letter: DeadLetter | undefined, why: string): Error {
+  const { id } = propertiesOf(letter?.event);
+  const fix = 'Fix or delete the event at its source, and restart';
+  return new Error(`the dead letter of event ${id} cannot be stored: ${why}. ${fix}: ${letter?.cause.message}`);
 }
 
 function identityOf({ partition, offset, time, event, cause }: DeadLetter): string {

@@ -316,7 +316,8 @@ async function makeSource(
     run,
     signal,
     closing,
-    writeDeadLetters: (lost) => letters.write(lost, closing),
+    // The outbox deletes each row that it has passed on.
+    writeDeadLetters: (lost) => letters.write(lost, closing, { wholeOrFail: generator.name === 'outbox' }),
   });
   return {
     source,
