@@ -42,7 +42,10 @@ export interface RunsRuntime {
   countStates(pipeline: string, options: { readonly by: string }): Promise<Record<string, number>>;
   statusOf(pipeline: string): Promise<{
     readonly state: string;
-    readonly work?: Pick<RunCounts, 'waiting' | 'delayed' | 'running'> | undefined;
+    readonly running?: number | undefined;
+    readonly tasks?: { readonly running: number } | undefined;
+    readonly problemKeys?: number | undefined;
+    readonly work?: (Pick<RunCounts, 'waiting' | 'delayed' | 'running'> & { readonly failed?: number }) | undefined;
   }>;
   pause(pipeline: string, options: { readonly only: 'tasks' }): Promise<void>;
   resume(pipeline: string): Promise<void>;
@@ -164,7 +167,7 @@ export class Runs<Data = unknown, Result = unknown> {
       outcome = (await this.#ask(key, outcome?.run, deadline)) ?? outcome;
     }
     const { status, error, entry } = outcome;
-    if (status === 'missing') throw new RangeError(`${this.#nameOf(key)} has no run`);
+    if (status === 'missing') throw await this.#missingError(key);
     if (status !== 'done') throw new RequestError(status, `${this.#nameOf(key)} is ${status}: ${error}`);
     // `Result` is the type of what `run` has returned.
     if (entry === undefined) return outcome.value as Result;
@@ -255,12 +258,13 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** It reads no runs, so it costs the same for any backlog. */
   async counts(): Promise<RunCounts> {
-    const [{ work }, { held = 0, done = 0, failed = 0, cancelled = 0 }] = await Promise.all([
-      this.#runtime.statusOf(this.#pipeline),
-      this.#runtime.countStates(this.#pipeline, { by: 'status' }),
-    ]);
+    const [{ work, tasks, running: events = 0 }, { held = 0, done = 0, failed = 0, cancelled = 0 }] = await Promise.all(
+      [this.#runtime.statusOf(this.#pipeline), this.#runtime.countStates(this.#pipeline, { by: 'status' })],
+    );
     const { waiting = 0, delayed = 0, running = 0 } = work ?? {};
-    return { waiting, delayed, running, held, done, failed, cancelled };
+    // A job runs only in its task. `work` also has the events around it, and the work of other processes.
+    const between = this.#definition.runs?.isJob ? Math.max(0, Math.min(events, running - (tasks?.running ?? 0))) : 0;
+    return { waiting: waiting + between, delayed, running: running - between, held, done, failed, cancelled };
   }
 
   /** No step starts until `resume`, also after a restart. Starts, cancels and reads continue. */
@@ -317,6 +321,17 @@ export class Runs<Data = unknown, Result = unknown> {
       ({ state }) => state !== 'closed',
       (next) => propertiesOf(next).reason !== 'closed' && this.#isAway(next),
     );
+  }
+
+  /** A new key's start that the worker has refused leaves no state. */
+  async #missingError(key: string): Promise<RangeError> {
+    const status = await Promise.race([
+      this.#runtime.statusOf(this.#pipeline).catch(() => undefined),
+      pause(WORKER_WAIT_MS, undefined, { ref: false }),
+    ]);
+    const hasLetters = (status?.work?.failed ?? 0) > (status?.problemKeys ?? 0);
+    const hint = hasLetters ? ". If you have started one, look for it in the pipeline's dead letters" : '';
+    return new RangeError(`${this.#nameOf(key)} has no run${hint}`);
   }
 
   async #timeoutError(key: string, timeoutMs: number, outcome: RunOutcome | undefined): Promise<RequestError> {

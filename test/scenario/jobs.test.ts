@@ -78,6 +78,19 @@ for (const use of ['log', 'kafka'] as const)
     assert.equal([await orders.result(key), await app.deadLetters('bank')], ['paid', []]);
   });
 
+t('a job whose start is being handled counts as waiting', async () => {
+  const jobs = await open('log');
+  await jobs.pause();
+  const filling = fill(jobs, 500);
+  let most = 0;
+  while ((await app.statusOf('job')).handled < 500) {
+    most = Math.max(most, (await jobs.counts()).running);
+    await new Promise(setImmediate);
+  }
+  await filling;
+  assert.is(most, 0);
+});
+
 t('counts and the first page read at most twice the records with a larger backlog', async () => {
   const jobs = await open('log');
   const { get, keys } = DiskStore.prototype;

@@ -109,6 +109,8 @@ t("a start that the worker's schema refuses does not get the result of an earlie
   assert.equal(await resultOf(1), 1);
   assert.match(await failure(resultOf('two')), /latest start is a dead letter.*schema/);
   assert.equal([await resultOf(3), topology.deadLetters().length], [3, 1]);
+  await ofOldServer.start({ n: 'four' }, { key: 'new' });
+  assert.match(await failure(ofOldServer.result('new')), /RangeError.*has no run.*dead letters/);
 });
 
 t('with a timeout of 0, result asks once', async () => {
