@@ -3,6 +3,7 @@
  * ensemble, because the replicas need all cores to start.
  */
 
+import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ConfigError } from '../../core/kit/errors.ts';
 import type { ProcessAddress } from '../ensemble/admin/admin-sockets.ts';
@@ -89,6 +90,7 @@ export interface OpenedRuntime {
 /** Like `start`, but resolves as soon as the ensemble serves, so that commands work while the pipelines start. */
 export async function openOn(threads: StandbyThreads, options: StartOptions): Promise<OpenedRuntime> {
   const { loaded, start } = await loadForStart(options);
+  warnOfIgnoredDataDir(options, loaded);
   return await openLoaded(loaded, threads, start);
 }
 
@@ -96,6 +98,18 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
 export async function loadForStart(options: StartOptions, adjust?: Adjust): Promise<Omit<RuntimeOpenOptions, 'log'>> {
   const load = loadOptionsOf(options);
   return { loaded: await loadUsable({ ...load, adjust }), start: { ...options, env: load.env, cwd: load.cwd } };
+}
+
+/** Following the variable would move an existing program away from its data. */
+export function warnOfIgnoredDataDir(options: StartOptions, loaded: LoadedConfig): void {
+  const { config, env, flags, cwd = '', log = createLog('runtime') } = options;
+  const { dataDir, inMemory, logFormat } = loaded.config.ensemble;
+  const wanted = process.env.THREADKEEPER_DATA_DIR?.trim();
+  if (config === undefined || env !== undefined || flags?.dataDir !== undefined) return;
+  if (inMemory || !wanted || resolve(cwd, wanted) === dataDir) return;
+  const fix = `To use ${wanted}, stop the program, move the data there, and pass env: process.env`;
+  setLogFormat(logFormat);
+  log('warn', `THREADKEEPER_DATA_DIR is ignored because you pass config, so the data is in ${dataDir}. ${fix}`);
 }
 
 export function loadOptionsOf({ file, config, flags = {}, env, cwd = process.cwd() }: StartOptions): LoadOptions {

@@ -99,6 +99,23 @@ t(
   },
 );
 
+t("a shutdown says so while a job's result holds it up, and so does a guest's stop", async () => {
+  const host = run(`import { joinRuntime } from '${import.meta.resolve('threadkeeper')}';
+    import { defineJob, runsOf } from '${import.meta.resolve('threadkeeper/workflow')}';
+    const later = defineJob({ name: 'later', run() {} });
+    let caller;
+    const log = (_, text) => text.includes('pending call') && caller.abort(text);
+    const wait = (runtime) => runsOf(runtime, later).result(key, { signal: (caller = new AbortController()).signal }).catch(console.log);
+    const app = defineApp({ handlers: [later], log });
+    const { key } = await runsOf(app, later).start(0, { delayMs: 3_600_000 });
+    const guest = await joinRuntime({ pipelines: false, flags: { replicas: 1 }, log });
+    await Promise.all([wait(guest), guest.stop()]);
+    wait(app);
+    process.on('SIGTERM', () => {}).kill(process.pid, 'SIGTERM');`);
+  assert.is(await host.ended, 0, host.stderr);
+  assert.match(host.stdout, /the stop waits for 1 pending call.*\nthe shutdown waits for 1 pending call/);
+});
+
 t('a call that comes after the idle runtime has stopped is served too', async () => {
   const host = run(`const app = defineApp({ handlers: [counter('jobs')] });
     await app.request('jobs', job);

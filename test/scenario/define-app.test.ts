@@ -4,7 +4,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import fs, { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type App, type AppOptions, defineApp, NonRetryableError, start } from 'threadkeeper';
+import { type App, type AppOptions, defineApp, joinRuntime, NonRetryableError, start } from 'threadkeeper';
 import { defineHandler, defineTopic, fields, number } from 'threadkeeper/plugin';
 import { isolateApps, testTopology } from 'threadkeeper/testing';
 import { defineWorkflow } from 'threadkeeper/workflow';
@@ -361,6 +361,15 @@ t('with config, it keeps its directory and warns that THREADKEEPER_DATA_DIR name
   assert.equal(readdirSync(cwd), ['data']);
   await define({ config: {}, env: { THREADKEEPER_DATA_DIR: 'volume' } }).start();
   assert.ok(existsSync(join(cwd, 'volume')));
+});
+
+t('start and joinRuntime warn of an ignored THREADKEEPER_DATA_DIR too, once', async () => {
+  const config = { ensemble: { replicas: 1, clientPort: 0 } };
+  for (const open of [start, joinRuntime])
+    await withVariable('THREADKEEPER_DATA_DIR', 'volume', async () => {
+      await (await open({ cwd, config, log: (_, text) => void lines.push(text) })).close();
+      assert.is(lines.splice(0).filter((line) => line.includes('THREADKEEPER_DATA_DIR is ignored')).length, 1);
+    });
 });
 
 t('a start without room for its lock names the way out', async () => {

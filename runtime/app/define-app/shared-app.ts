@@ -12,7 +12,7 @@
  *     otherwise                     ──▶ the reload waits until no handler is running
  */
 
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { getEnvironmentData, setEnvironmentData, threadId } from 'node:worker_threads';
 import { messageOf } from '../../../core/kit/errors.ts';
@@ -24,11 +24,11 @@ import { withAnySignal } from '../../kit/shared-abort.ts';
 import { kindOfFile } from '../config/kind-of-file.ts';
 import { inspectConfig } from '../config/load.ts';
 import { JoinFolder } from '../join/join-folder.ts';
-import { JoinedRuntime } from '../join/joined-runtime.ts';
+import { HELD_UP_MS, JoinedRuntime } from '../join/joined-runtime.ts';
 import { hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
-import { loadForStart, loadOptionsOf, type ReadyReport } from '../start-runtime.ts';
+import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
 import { type AppHandler, adjustFor, readHandler } from './app-config.ts';
 import { type AppHost, type AppStartOptions, apps, type Definition } from './definition.ts';
 import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
@@ -194,7 +194,7 @@ class SharedApp implements AppHost {
     if (signals !== false) this.#offSigterm ??= this.#listen(log);
     try {
       const inForce = await loadApp(definition, this.#place);
-      if (this.#place.testDir === null) warnOfIgnoredDataDir(inForce, log);
+      if (this.#place.testDir === null) warnOfIgnoredDataDir(definition.options, inForce.loaded);
       const succession = new Succession(inForce, null, connectTimeoutMs);
       const place = { joinedAt: succession.dataDir, thread: threadId };
       setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
@@ -240,8 +240,10 @@ class SharedApp implements AppHost {
     const isCostly = isVolatile(inForce) || inForce.loaded.config.ensemble.backup !== null;
     joined.windDown(() => shutdown.hasReaders(joined));
     await this.#membership?.catch(() => {}); // its callers have the error
+    let hasTold = false;
     for (let idleSinceMs = monotonicMs(); this.isRunning && !succession.leaving.aborted; await pause(IDLE_POLL_MS)) {
       if (shutdown.hasRequests()) idleSinceMs = monotonicMs();
+      if (!hasTold && monotonicMs() - idleSinceMs >= HELD_UP_MS) hasTold = joined.logPendingCalls('the shutdown');
       const lingerMs = isCostly || this.#rested !== null ? LINGER_MS.long : LINGER_MS.short;
       if (monotonicMs() - idleSinceMs < lingerMs || shutdown.hasCallers(joined)) continue;
       await this.#changes
@@ -344,16 +346,6 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
   const app = { ...start, definition, handlers };
   return app;
-}
-
-/** Following the variable would move an existing program away from its data. */
-function warnOfIgnoredDataDir({ definition, loaded }: LoadedApp, log: Log): void {
-  const { config, env, cwd = '' } = definition.options;
-  const { dataDir, inMemory } = loaded.config.ensemble;
-  const wanted = process.env.THREADKEEPER_DATA_DIR?.trim();
-  if (config === undefined || env !== undefined || inMemory || !wanted || resolve(cwd, wanted) === dataDir) return;
-  const fix = `To use ${wanted}, stop the app, move the data there, and pass env: process.env`;
-  log('warn', `THREADKEEPER_DATA_DIR is ignored because defineApp has config, so the data is in ${dataDir}. ${fix}`);
 }
 
 /** A full disk must not fail the start. A process without pipelines leaves its worker's list alone. */

@@ -23,6 +23,8 @@ import { hasPipelines, type Succession } from './succession.ts';
 const BACKOFF = { delayMs: 1000, maxDelayMs: 30_000 };
 /** How long a stop waits for this process's calls: first while it may still be the owner, then for the next owner. */
 const CALLS_MS = { before: 1000, after: 10_000 };
+/** After this time, the log says that calls hold up a stop. It is well before a platform kills the process. */
+export const HELD_UP_MS = 2000;
 const POLL_MS = 5;
 /** A stand-in that has handed over leaves the directory alone for this long. */
 const HANDOVER_MS = 1000;
@@ -179,6 +181,15 @@ export class JoinedRuntime extends RemoteRuntime {
     this.#succeeding = this.#succeed(null);
   }
 
+  /** @internal @returns whether there are any */
+  logPendingCalls(waiter: string): boolean {
+    const { link, log } = this.#succession;
+    const count = link.pending;
+    const fix = "To end a request or the wait for a run's result sooner, abort its signal";
+    if (count > 0) log('info', `${waiter} waits for ${count} pending ${count === 1 ? 'call' : 'calls'}. ${fix}`);
+    return count > 0;
+  }
+
   #handOver(): void {
     const { log, dataDir, leaving } = this.#succession;
     if (this.owned === null || leaving.aborted) return;
@@ -252,7 +263,8 @@ export class JoinedRuntime extends RemoteRuntime {
     try {
       return (await this.#runtime?.stop()) ?? true;
     } finally {
-      await this.#untilAnswered(CALLS_MS.after);
+      const telling = setTimeout(() => this.logPendingCalls('the stop'), HELD_UP_MS);
+      await this.#untilAnswered(CALLS_MS.after).finally(() => clearTimeout(telling));
       await succession.close();
       await super.close();
       this.#role.complete();

@@ -29,7 +29,13 @@ import { useOfDirectories } from '../data-directories.ts';
 import { requireFreePorts } from '../ensemble.ts';
 import type { PipelineNames } from '../operations/former-names.ts';
 import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
-import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
+import {
+  loadForStart,
+  type OpenedRuntime,
+  openLoaded,
+  type StartOptions,
+  warnOfIgnoredDataDir,
+} from '../start-runtime.ts';
 import { BEFORE_THE_LAST, connectTo, JoinFolder, type Rank, type Ticket } from './join-folder.ts';
 import { OwnCalls } from './own-calls.ts';
 import { acceptGuests } from './owner-socket.ts';
@@ -108,7 +114,9 @@ export class Succession {
 
   /** @throws ConfigError, DataDirectoryError */
   static async enter(options: JoinOptions, threads: StandbyThreads | null): Promise<Succession> {
-    return new Succession(await loadForStart(options), threads, options.connectTimeoutMs);
+    const start = await loadForStart(options);
+    warnOfIgnoredDataDir(options, start.loaded);
+    return new Succession(start, threads, options.connectTimeoutMs);
   }
 
   /** @throws DataDirectoryError */
