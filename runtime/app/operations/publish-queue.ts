@@ -14,6 +14,7 @@ const BYTES = { call: 8 << 10, event: 1 << 10 } as const;
 
 interface Call {
   readonly events: unknown;
+  readonly bytes: number;
   readonly send: (events: never) => Promise<void>;
   readonly resolve: (sent: Promise<void>) => void;
   /** The caller's, which may have a trace. */
@@ -25,6 +26,8 @@ interface Line {
   readonly memory: WorkAccount;
   /** Functions are called when their turn comes. */
   readonly waiting: Fifo<Call | (() => void)>;
+  /** What the waiting calls will take on their way. */
+  waitingBytes: number;
   /** Shared, because an error for each call would fill the heap too. */
   refusal: Promise<never> | null;
 }
@@ -38,12 +41,16 @@ export class PublishQueue {
     const topic = typeof ref === 'string' ? ref : String(propertiesOf(ref).name);
     const line = this.#lines.get(topic) ?? this.#open(topic);
     if (line.waiting.size === 0 && line.memory.room > 0) return this.#send(line, events, send);
-    if (line.refusal === null && memoryUse().share > HIGH_USE) line.refusal = refusalOf(line);
+    // An app's queue feeds its runtime's, with up to one budget. A call that has waited in the first must not be refused by the second.
+    const isLong = line.waitingBytes > threadBudget.workBytesMax;
+    if (line.refusal === null && isLong && memoryUse().share > HIGH_USE) line.refusal = refusalOf(line);
     if (line.refusal !== null) return line.refusal;
     // The caller may reuse its objects.
     const copy = Array.isArray(events) ? events.map(copyOf) : copyOf(events);
+    const bytes = BYTES.call + bytesOf(events);
+    line.waitingBytes += bytes;
     return new Promise((resolve) =>
-      line.waiting.push({ events: copy, send, resolve, context: new AsyncResource('publish') }),
+      line.waiting.push({ events: copy, bytes, send, resolve, context: new AsyncResource('publish') }),
     );
   }
 
@@ -61,7 +68,13 @@ export class PublishQueue {
   }
 
   #open(topic: string): Line {
-    const line: Line = { topic, memory: threadBudget.workAccount(), waiting: new Fifo(), refusal: null };
+    const line: Line = {
+      topic,
+      memory: threadBudget.workAccount(),
+      waiting: new Fifo(),
+      waitingBytes: 0,
+      refusal: null,
+    };
     this.#lines.set(topic, line);
     return line;
   }
@@ -83,8 +96,11 @@ export class PublishQueue {
       const call = line.waiting.shift();
       if (call === undefined) break;
       if (typeof call === 'function') call();
-      // The events are a copy of those that `send` was given with.
-      else call.resolve(call.context.runInAsyncScope(() => this.#send(line, call.events as never, call.send)));
+      else {
+        line.waitingBytes -= call.bytes;
+        // The events are a copy of those that `send` was given with.
+        call.resolve(call.context.runInAsyncScope(() => this.#send(line, call.events as never, call.send)));
+      }
     }
     if (line.memory.bytes === 0) this.#lines.delete(line.topic);
   }
