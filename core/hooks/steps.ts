@@ -13,7 +13,7 @@ import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
 import type { GeneratorRequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
-import type { CacheAccount } from '../kit/memory-budget.ts';
+import type { CacheAccount, WorkAccount } from '../kit/memory-budget.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
@@ -92,6 +92,8 @@ export interface StepContext {
   readonly watch?: WatchZnode;
   /** For handlers: keeps a cache of yours within the memory budget of its thread. Absent for other steps. */
   readonly cache?: CacheAccount;
+  /** @internal Counts what a propagator holds towards the memory budget. */
+  readonly workAccount?: () => WorkAccount;
   /**
    * For generators whose senders wait for a response. Returns, for each event, why the topic will never accept it (a
    * schema violation, for example), or null if it is acceptable. If you yield a rejected event anyway, it becomes a

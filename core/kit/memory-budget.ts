@@ -25,6 +25,8 @@ export interface WorkAccount {
   bytes: number;
   /** What it may add. It always gets an equal part of the budget, so work that is stuck elsewhere cannot stop it. */
   readonly room: number;
+  /** It has no room, and the measured use is high. For users whose own limit holds as long as the memory allows. */
+  readonly isCrowded: boolean;
 }
 
 interface CachedItem {
@@ -75,6 +77,9 @@ export class MemoryBudget {
       get room() {
         const part = budget.workBytesMax / (budget.#busyAccounts + Number(own === 0));
         return Math.min(usefulBytes - own, Math.max(part - own, budget.workBytesMax - budget.workBytes));
+      },
+      get isCrowded(): boolean {
+        return account.room <= 0 && budget.#measure() > HIGH_USE;
       },
     };
     signal?.addEventListener('abort', () => (account.bytes = 0), { once: true });

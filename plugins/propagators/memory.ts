@@ -20,10 +20,13 @@ import {
   type PartitionOffsets,
   type Propagator,
   SerialQueue,
+  type StepContext,
   type Subscription,
 } from 'threadkeeper/plugin';
 
 const PARTITIONS_MAX = 65_536;
+/** Other users of the memory do not say when they make room. */
+const RECHECK_MS = 250;
 
 const options = fields({
   /** Maximum number of events per consumer group that are published but not yet handled. */
@@ -37,10 +40,10 @@ const options = fields({
 export default definePropagator({
   name: 'memory',
   options,
-  create: (settings, { topic }) => new MemoryTopic({ ...settings, topic }),
+  create: (settings, context) => new MemoryTopic(settings, context),
 });
 
-type MemoryOptions = NonNullable<(typeof options)['~standard']['types']>['output'] & { readonly topic: string };
+type MemoryOptions = NonNullable<(typeof options)['~standard']['types']>['output'];
 
 class MemoryTopic implements Propagator {
   readonly guarantee = 'at-most-once';
@@ -53,9 +56,14 @@ class MemoryTopic implements Propagator {
   readonly #nextOffsets: number[];
   readonly #groups = new Map<string, MemorySubscription>();
   readonly #publishes = new SerialQueue();
+  readonly #clock: StepContext['clock'];
+  readonly #memory: { bytes: number; readonly isCrowded: boolean };
+  #isCrowded = false;
   #roomMade: (() => void) | null = null;
 
-  constructor({ topic, capacity, capacityBytes, partitions }: MemoryOptions) {
+  constructor({ capacity, capacityBytes, partitions }: MemoryOptions, { topic, clock, workAccount }: StepContext) {
+    this.#clock = clock;
+    this.#memory = workAccount?.() ?? { bytes: 0, isCrowded: false };
     this.#capacityBytes = capacityBytes;
     this.#topic = topic;
     this.#capacity = capacity;
@@ -68,6 +76,11 @@ class MemoryTopic implements Propagator {
     return this.#publishes.run(() => this.#take(events, signal));
   }
 
+  problem(): string | null {
+    if (this.#roomMade === null || !this.#isCrowded) return null;
+    return 'memory is nearly full, so it takes more events only as its handlers finish some';
+  }
+
   partitionCount(): number {
     return this.#nextOffsets.length;
   }
@@ -77,7 +90,10 @@ class MemoryTopic implements Propagator {
       throw new Error(`topic ${this.#topic}: group ${group} already has a member, and can have only one`);
     const subscription = new MemorySubscription({
       nextOffsets: this.#nextOffsets,
-      onRoom: () => this.#roomMade?.(),
+      onRoom: () => {
+        if (this.#memory.bytes > 0) this.#count();
+        this.#roomMade?.();
+      },
       onClose: () => this.#groups.delete(group),
     });
     this.#groups.set(group, subscription);
@@ -103,17 +119,33 @@ class MemoryTopic implements Propagator {
     return { topic: this.#topic, partition, offset, key, event, topicId: this.#topicId };
   }
 
+  /** Groups share the events, so the slowest one decides. */
+  #count(): void {
+    let bytes = 0;
+    for (const { heldBytes } of this.#groups.values()) bytes = Math.max(bytes, heldBytes);
+    this.#memory.bytes = bytes;
+  }
+
   #hasRoom(count: number): boolean {
+    this.#count();
+    this.#isCrowded = this.#memory.isCrowded;
     for (const { held, heldBytes } of this.#groups.values()) {
       if (held + count > this.#capacity || heldBytes >= this.#capacityBytes) return false;
     }
-    return true;
+    return !this.#isCrowded;
   }
 
   /** Resolves when a group has settled events or has left; rejects when the publisher gives up. */
   #room(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
+      const recheck = this.#isCrowded ? new AbortController() : null;
+      if (recheck !== null)
+        this.#clock.wait(RECHECK_MS, recheck.signal).then(
+          () => this.#roomMade?.(),
+          () => {},
+        );
       const leave = (): void => {
+        recheck?.abort();
         this.#roomMade = null;
         signal.removeEventListener('abort', onAbort);
       };

@@ -36,7 +36,7 @@ const heapBytes = heapLimitOf({
 });
 /** Without a limit, Node.js reports 0, nothing, or 2^64. */
 const constrainedBytes = process.constrainedMemory?.() || Infinity;
-const containerBytes = constrainedBytes < totalmem() ? constrainedBytes : Infinity;
+export const containerBytes = constrainedBytes < totalmem() ? constrainedBytes : Infinity;
 
 export interface MemoryUse {
   /** From 0 to 1, garbage included. */
@@ -58,10 +58,15 @@ export function memoryUse(): MemoryUse {
 function measure(): MemoryUse {
   let used = 0;
   for (const space of getHeapSpaceStatistics()) if (space.space_name !== 'new_space') used += space.space_used_size;
-  const share = containerBytes === Infinity ? 0 : residentBytes() / containerBytes - CONTAINER_SLACK;
+  const share = containerUse();
   return share > used / heapBytes
     ? { share, of: 'container', limitBytes: containerBytes }
     : { share: used / heapBytes, of: 'heap', limitBytes: heapBytes };
+}
+
+/** Comparable to a share of the heap. */
+export function containerUse(): number {
+  return containerBytes === Infinity ? 0 : residentBytes() / containerBytes - CONTAINER_SLACK;
 }
 
 /** Without mapped files, such as Node.js itself: the kernel drops those before it ends a process. */

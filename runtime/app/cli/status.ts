@@ -152,7 +152,7 @@ function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
   if (memory === undefined) return [];
   const [budget, cached, work] = [memory.budgetBytes, memory.cachedBytes, memory.workBytes].map(mebibytes);
   return [
-    `memory: caches give way (${memory.evictions} evictions). They have ${cached} MiB and work has ${work} MiB, of a budget of ${budget} MiB`,
+    `memory: caches give way (${memory.evictions} evictions). On the main thread, they have ${cached} MiB and work has ${work} MiB, of a budget of ${budget} MiB`,
   ];
 }
 

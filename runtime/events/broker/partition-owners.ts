@@ -7,6 +7,7 @@ import { randomUUID } from 'node:crypto';
 import type { LinkService, ServedLink } from '../../ensemble/replica/link-service.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
 import { wallMs } from '../../kit/clock.ts';
+import { watchGarbage } from '../../kit/container-garbage.ts';
 import type { Log } from '../../kit/logger.ts';
 import type { Broker } from './broker.ts';
 import type { KafkaService } from './kafka-service.ts';
@@ -19,11 +20,13 @@ class PartitionOwners implements LinkService {
   readonly #replica: number;
   readonly #services: OwnerService[] = [];
   readonly #pins = new PartitionPins();
+  readonly #closing = new AbortController();
   #listener: Promise<KafkaService | null> | null = null;
 
   constructor(log: Log, replica: number) {
     this.#replica = replica;
     this.#log = log;
+    watchGarbage(this.#closing.signal);
   }
 
   serve({ port, directory, kafka }: ServedLink): void {
@@ -45,6 +48,7 @@ class PartitionOwners implements LinkService {
 
   /** Disconnects Kafka clients, and closes all partitions with their files synced. */
   async close(): Promise<void> {
+    this.#closing.abort();
     await (await this.#listener)?.close();
     await Promise.all(this.#services.map((service) => service.close()));
   }

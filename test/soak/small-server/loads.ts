@@ -1,9 +1,9 @@
 /** A program that puts one load on an app with default settings, and sends its parent what it has seen: `loads.js NAME SIZE`. */
 
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defineHandler } from '../../../core/hooks/index.ts';
+import { type CloudEvent, defineHandler } from '../../../core/hooks/index.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { defineWorkflow } from '../../../plugins/workflow/index.ts';
 import { type App, defineApp } from '../../../runtime/app/index.ts';
@@ -55,6 +55,29 @@ function chatApp(): App {
       }),
   });
   return defineApp({ handlers: [chat] });
+}
+
+/** So many pipelines, each with a slow handler that expects the subjects 0, 1, 2 … of each key. */
+function manyPipelines(size: number, propagator: 'log' | 'memory') {
+  if (!isFirstStart) throw new Error('the first process has run out of memory');
+  const seen = { handled: 0, disordered: 0 };
+  const names = numbers(size).map((at) => `work-${at}`);
+  const handlers = names.map((name) => {
+    const last = new Map<unknown, number>();
+    const handle = async ({ partitionkey, subject }: CloudEvent): Promise<void> => {
+      if (Number(subject) !== (last.get(partitionkey) ?? -1) + 1) seen.disordered += 1;
+      last.set(partitionkey, Number(subject));
+      await sleep(100);
+      seen.handled += 1;
+    };
+    return defineHandler({ name, create: () => ({ handle }) });
+  });
+  const app = defineApp({ handlers, config: { propagator: { use: propagator, options: { partitions: 4 } } } });
+  return { app, names, seen };
+}
+
+function largeEvent(key: number, subject: number) {
+  return { type: 'go', partitionkey: `key/${key}`, subject: String(subject), data: randomBytes(1e5).toString('hex') };
 }
 
 const LOADS = {
@@ -117,13 +140,44 @@ const LOADS = {
     return await untilDone(app, size);
   },
 
+  /** Steps that take 64 MB each only once five of them run, so a slow start sees nothing coming. */
+  async ambush(size: number): Promise<Figures> {
+    let running = 0;
+    const eat = async (): Promise<void> => {
+      running += 1;
+      for (let look = 0; look < 50 && running < 5; look += 1) await sleep(100);
+      await sleep(500, running < 5 ? [] : new Array(8e6).fill(0.5));
+      running -= 1;
+    };
+    const work = defineWorkflow({ name: 'work', startOn: 'go', run: (_, { step }) => step('eat', eat) });
+    const app = defineApp({ handlers: [work] });
+    if (isFirstStart) await app.publish('work', eventsOf('go', size));
+    return await untilDone(app, size);
+  },
+
+  /** A handler on a thread of its own caches so many items of 1 MiB. */
+  async cached(size: number): Promise<Figures> {
+    const hooks = new URL('../../../core/hooks/index.js', import.meta.url);
+    const create = '(_, { cache }) => ({ handle: ({ partitionkey }) => cache.hold(partitionkey, 1 << 20, () => {}) })';
+    writeFileSync(
+      'work.mjs',
+      `import { defineHandler } from '${hooks}'; export default defineHandler({ name: 'work', create: ${create} });`,
+    );
+    const app = defineApp({ handlers: ['./work.mjs'] });
+    const evictions = async (): Promise<number> => (await app.status()).pipelines.memory?.evictions ?? 0;
+    await app.publish('work', eventsOf('go', size));
+    await until(async () => (await evictions()) > size / 2);
+    return { evictions: await evictions() };
+  },
+
   /** Publishes without an await in between. */
   async burst(size: number): Promise<Figures> {
-    const seen = { accepted: 0, refused: 0, handled: 0, disordered: 0 };
+    const seen = { accepted: 0, refused: 0, handled: 0, disordered: 0, gaps: 0 };
     let last = -1;
     const handle = ({ data }: { readonly data?: unknown }): void => {
       seen.handled += 1;
       if (Number(data) <= last) seen.disordered += 1;
+      if (Number(data) > last + 1) seen.gaps += 1;
       last = Number(data);
     };
     const app = defineApp({ handlers: [defineHandler({ name: 'work', create: () => ({ handle }) })] });
@@ -136,6 +190,35 @@ const LOADS = {
     for (let data = 0; data < size; data += 1)
       app.publish('work', { type: 'go', partitionkey: 'one', data }).then(onAccepted, onRefused);
     await until(() => seen.accepted + seen.refused === size && seen.handled >= seen.accepted);
+    return seen;
+  },
+
+  /** So many pipelines start with a backlog of 12 MB each, in batches of 3 MB. */
+  async backlogs(size: number): Promise<Figures> {
+    const { app, names, seen } = manyPipelines(size, 'log');
+    for (const name of names) {
+      await app.pause(name);
+      for (const key of numbers(4))
+        await app.publish(
+          name,
+          numbers(15).map((at) => largeEvent(key, at)),
+        );
+    }
+    await app.stop();
+    await app.start();
+    await Promise.all(names.map((name) => app.resume(name)));
+    await until(() => seen.handled >= 60 * size);
+    return seen;
+  },
+
+  /** So many `memory` topics get 20 MB each, faster than their handlers take it. */
+  async queues(size: number): Promise<Figures> {
+    const { app, names, seen } = manyPipelines(size, 'memory');
+    const fill = async (name: string): Promise<void> => {
+      for (const at of numbers(100)) await app.publish(name, largeEvent(0, at));
+    };
+    await Promise.all(names.map(fill));
+    await until(() => seen.handled === 100 * size);
     return seen;
   },
 

@@ -96,7 +96,7 @@ export interface SinkStatus {
   readonly stall: Stall | null;
 }
 
-/** A thread's memory budget. */
+/** The main thread's memory budget. */
 export interface MemoryStatus {
   /** From the heap's limit, or the container's. */
   readonly limitBytes: number;
@@ -104,7 +104,7 @@ export interface MemoryStatus {
   /** Estimates: what is cached, and what is read ahead, running or being committed. */
   readonly cachedBytes: number;
   readonly workBytes: number;
-  /** Since the thread has started. */
+  /** Since the start, also on the threads of handlers. */
   readonly evictions: number;
 }
 

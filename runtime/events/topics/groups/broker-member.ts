@@ -7,7 +7,7 @@
  *     unassign ─▶ deliver no more ─▶ the subscriber finishes ─▶ release the znode
  *
  * Bound: a partition wants no more while `QUEUE_MIN` events wait to be pulled, and no partition does while all have
- * `QUEUED_BYTES_MAX`. So the member holds that much and one read.
+ * `QUEUED_BYTES_MAX`, or their part of the memory budget. So the member holds that much and one read.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -25,6 +25,7 @@ import type {
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { decompressForeign } from '../../storage/records/batch-compression.ts';
@@ -175,6 +176,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   #assigning: Promise<void> = Promise.resolve();
   #failure: { readonly error: unknown } | null = null;
   #closed: Promise<void> | null = null;
+  readonly #memory = threadBudget.workAccount(QUEUED_BYTES_MAX, this.#closing.signal);
   #waiting: (() => void)[] = [];
 
   constructor(options: BrokerMemberOptions) {
@@ -240,7 +242,8 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   wanted(): ReadonlyMap<number, number> {
     const wanted = new Map<number, number>();
     const shares = [...this.cursors].filter(([, { leaving }]) => leaving === null);
-    if (shares.reduce((sum, [, { bytes }]) => sum + bytes, 0) >= QUEUED_BYTES_MAX) return wanted;
+    this.#memory.bytes = shares.reduce((sum, [, { bytes }]) => sum + bytes, 0);
+    if (this.#memory.room <= 0) return wanted;
     // The first partitions of a read may use up its budget, so those that have waited longest come first.
     shares.sort(([, one], [, other]) => one.lastRead - other.lastRead);
     for (const [partition, { wanted: from }] of shares) if (from !== null) wanted.set(partition, from);

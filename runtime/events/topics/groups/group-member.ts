@@ -86,8 +86,12 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   /** For pipelines. A program that pulls directly may want any number of events before it settles one. */
   limitUnsettled(bytesMax: number): void {
     // Later, because the caller may be in the middle of revoking partitions.
-    const onRoom = (): void => queueMicrotask(() => this.serve());
+    const onRoom = (): void => queueMicrotask(() => this.onRoom());
     this.#unsettled = new UnsettledBytes(bytesMax, (text) => this.#onProblem(`${this.topic}: ${text}`), onRoom);
+  }
+
+  protected onRoom(): void {
+    this.serve();
   }
 
   hold(partition: number, cursor: Held): void {
@@ -112,6 +116,11 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   isFull(): boolean {
     return this.#unsettled?.isFull === true;
+  }
+
+  /** Whether a pull waits, and has room for events. */
+  protected get isWaiting(): boolean {
+    return this.#pending !== null && !this.isFull();
   }
 
   seekOf(partition: number): number {

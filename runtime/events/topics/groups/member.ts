@@ -1,14 +1,17 @@
 /**
- * A member of a consumer group in this process, which reads from the partitions' owners. `prefetchBytes` bounds what is fetched and not
- * pulled. Compressed batches are unpacked as their events are pulled, a few at a time.
+ * A member of a consumer group in this process, which reads from the partitions' owners. `prefetchBytes` and the memory budget bound
+ * what is fetched and not pulled. Compressed batches are unpacked as their events are pulled, a few at a time.
  */
 
 import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { NotingSubscription, Positions } from '../../shared/batch-commits.ts';
+import { systemTimer } from '../../shared/seams.ts';
 import type { Partition } from '../partition.ts';
+import { FetchMemory, FetchTurns } from './fetch-memory.ts';
 import { GroupMember } from './group-member.ts';
 import type { OffsetCommits } from './offset-commits.ts';
 import { type CursorEvents, PartitionCursor } from './partition-cursor.ts';
@@ -36,6 +39,8 @@ const PRODUCER_TURNS = 3;
 const UNPACKED_BYTES_MAX = 8 << 20;
 const JOIN_LOOK_MS = 200;
 
+const turns = new FetchTurns(threadBudget, systemTimer);
+
 interface MemberOptions {
   readonly name: string;
   readonly topic: string;
@@ -56,6 +61,17 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
   /** The total of all cursors. */
   #bytes = 0;
   #unpackedBytes = 0;
+  readonly #memory = new FetchMemory(turns, {
+    isWaiting: () => this.isWaiting,
+    fetch: () => this.#fetch(),
+    drop: () => {
+      this.serve(); // each turn delivers something
+      for (const cursor of this.cursors.values()) cursor.drop();
+      this.#onChange();
+    },
+  });
+  /** The partition that has fetched last. */
+  #fetched = -1;
 
   constructor(options: MemberOptions) {
     super(options);
@@ -76,14 +92,22 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
     const events: CursorEvents = {
       room: () => this.#options.prefetchBytes - this.#bytes,
       share: () => this.#share(),
+      reserve: (bytes) => {
+        const onFetched = this.#memory.reserve(bytes);
+        if (onFetched !== null) this.#fetched = partition.index;
+        return onFetched;
+      },
+      fits: (bytes) => !this.#memory.isShort && bytes <= this.#memory.room,
       onChange: () => this.#onChange(),
       onBytes: (more) => {
         this.#bytes += more;
+        this.#memory.count(more);
       },
-      mayUnpack: () => this.#unpackedBytes < UNPACKED_BYTES_MAX,
+      mayUnpack: () => this.#mayUnpack,
       onUnpacked: (more) => {
-        const wasFull = this.#unpackedBytes >= UNPACKED_BYTES_MAX;
+        const wasFull = !this.#mayUnpack;
         this.#unpackedBytes += more;
+        this.#memory.count(more);
         if (wasFull) this.#onChange();
       },
       onProblem: this.#options.onProblem,
@@ -97,7 +121,18 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
   }
 
   override pull(max: number): Promise<readonly Delivery[] | null> {
+    if (this.#memory.isShort) this.#onChange();
     return this.#closing === null ? super.pull(max) : Promise.resolve(null);
+  }
+
+  override revoke(partition: number): void {
+    super.revoke(partition);
+    if (this.#memory.isShort) this.#onChange();
+  }
+
+  protected override onRoom(): void {
+    this.serve();
+    if (this.#memory.isShort) this.#fetch();
   }
 
   async joined(): Promise<void> {
@@ -154,6 +189,10 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
     });
   }
 
+  get #mayUnpack(): boolean {
+    return this.#unpackedBytes === 0 || (this.#unpackedBytes < UNPACKED_BYTES_MAX && this.#memory.room > 0);
+  }
+
   get #mayWait(): boolean {
     // With little room left, the next batches would have to be fetched and decoded.
     if (this.#bytes < BULK_BYTES || this.#bytes > this.#options.prefetchBytes / 2) return false;
@@ -175,7 +214,12 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
   }
 
   #fetch(): void {
-    for (const cursor of this.cursors.values()) if (cursor.isBehind) cursor.fetch();
+    // With room for only one fetch, the first partition must not always get it.
+    const last = this.#fetched;
+    if (this.#memory.isShort)
+      for (const partition of [...this.partitions].sort((a, b) => Number(a <= last) - Number(b <= last)))
+        this.cursor(partition)?.fetch();
+    else for (const cursor of this.cursors.values()) if (cursor.isBehind) cursor.fetch();
   }
 
   /** Partitions that fetch, or have something to fetch, share the room. One that lags alone has all of it. */

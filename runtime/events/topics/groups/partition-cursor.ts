@@ -24,6 +24,10 @@ export interface CursorEvents {
   readonly room: () => number;
   /** Bytes that one fetch may bring: the cursor's share of the whole room. */
   readonly share: () => number;
+  /** See `FetchMemory`. */
+  readonly reserve: (bytes: number) => ((fetchedBytes: number) => void) | null;
+  /** Whether the memory budget has room for a batch that comes without a fetch. */
+  readonly fits: (bytes: number) => boolean;
   /** There may be something to pull, or room for others. */
   readonly onChange: () => void;
   /** Reports the change in bytes that are requested, or fetched but not yet pulled. */
@@ -107,7 +111,17 @@ export class PartitionCursor {
     const room = this.#events.room();
     const share = Math.min(FETCH_BYTES, this.#events.share());
     if (room <= 0 || (room < share && this.#chunks.length > 0)) return;
-    void this.#fetchOnce(share);
+    const onFetched = this.#events.reserve(share);
+    if (onFetched !== null) void this.#fetchOnce(share, onFetched);
+  }
+
+  /** Frees what is fetched and not pulled. It is fetched again. */
+  drop(): void {
+    if (this.#isFetching || this.#chunks.length === 0) return;
+    this.#chunks.length = 0;
+    this.#fetchAt = this.tracker.position;
+    this.#count(-this.#bytes);
+    this.#countUnpacked(0);
   }
 
   /** The next unsettled event, or null if none has been fetched. */
@@ -178,7 +192,7 @@ export class PartitionCursor {
   /** Takes only the very next batch. Others are fetched: transactions leave gaps, and batches without room were skipped. */
   #onCommitted(batch: CommittedBatch): void {
     const { first, next, bytes } = batch;
-    if (this.#isRevoked || this.#events.room() < bytes.length) return;
+    if (this.#isRevoked || this.#events.room() < bytes.length || !this.#events.fits(bytes.length)) return;
     if (this.#isFetching) {
       this.#news.push(batch);
       this.#count(bytes.length);
@@ -222,7 +236,8 @@ export class PartitionCursor {
     this.#events.onProblem(`${topic}/${index}: offsets ${from} to ${end - 1} were removed before they were read`);
   }
 
-  async #fetchOnce(bytesMax: number): Promise<void> {
+  async #fetchOnce(bytesMax: number, onFetched: (bytes: number) => void): Promise<void> {
+    let fetchedBytes = 0;
     this.#isFetching = true;
     this.#count(bytesMax);
     try {
@@ -233,6 +248,7 @@ export class PartitionCursor {
       this.#tellRemoved(from, firstOffsetIn(reply.bytes) ?? reply.next);
       this.#fetchAt = Math.max(from, reply.next);
       const { bytes } = reply;
+      fetchedBytes = bytes.length;
       if (this.#fetchAt > from) this.#keep(this.#decode(reply, from), { bytes: bytes.length, next: this.#fetchAt });
     } catch (error) {
       this.#events.onProblem(`${this.partition.topic}/${this.partition.index}: ${String(error)}`);
@@ -241,7 +257,9 @@ export class PartitionCursor {
       this.#isFetching = false;
       this.#count(-bytesMax);
       this.#takeNews();
+      onFetched(fetchedBytes);
     }
-    if (!this.#isRevoked) this.#events.onChange();
+    // Also once it is revoked: another cursor may wait for the memory of this fetch.
+    this.#events.onChange();
   }
 }

@@ -1,4 +1,5 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { MemoryBudget } from '../../../../core/kit/memory-budget.ts';
 import memory from '../../../../plugins/propagators/memory.ts';
 import { makeBench, makePropagator } from '../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -184,6 +185,28 @@ propagator('data with a getter that throws is delivered, and fails no publisher'
   );
   await topic.publish(events(1), NEVER);
   assert.is((await group.pull(2))?.length, 2);
+});
+
+propagator('events count towards the memory budget, and beyond it wait only while memory is nearly full', async () => {
+  let use = 0;
+  const budget = new MemoryBudget(100_000, () => use);
+  const bench = makeBench();
+  const context = { ...bench.context, workAccount: () => budget.workAccount() };
+  const topic = await makePropagator(memory, undefined, { ...bench, context });
+  const group = topic.subscribe('g');
+  const large = events(1).map((event) => ({ ...event, data: 'x'.repeat(30_000) }));
+  await topic.publish(large, NEVER);
+  await topic.publish(large, NEVER);
+  use = 0.75;
+  const third = topic.publish(large, NEVER);
+  assert.ok(await isPending(third));
+  assert.ok(budget.workBytes > 60_000);
+  assert.match(topic.problem?.() ?? '', 'memory is nearly full');
+  use = 0;
+  await bench.clock.advance(250);
+  await third;
+  await group.close();
+  assert.is(budget.workBytes, 0);
 });
 
 propagator.run();

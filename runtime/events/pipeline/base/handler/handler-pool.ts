@@ -22,6 +22,7 @@ import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../../core/hooks/tree-access.ts';
 import { isError } from '../../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
+import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
@@ -266,6 +267,9 @@ class PoolThread implements HandlerThread {
         return this.end({ message: withAddonHint(message.error), blames: 'all' });
       case 'closed':
         return this.#onClosed?.(message.failure);
+      case 'evicted':
+        threadBudget.evictions += message.count; // for `status`
+        return;
       case 'overdue':
         return this.end({
           message: `a call ignored its signal for ${origin.timeoutMs} ms after its timeout`,

@@ -16,6 +16,7 @@ import {
 import { type Failure, failureOf } from '../../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
+import { watchGarbage } from '../../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
@@ -67,6 +68,8 @@ export type ThreadMessage =
   | { readonly type: 'lines'; readonly lines: readonly HandlerLine[] }
   /** The port through which it watches znodes. */
   | { readonly type: 'watches'; readonly port: MessagePort }
+  /** Its caches have lost so many more items. */
+  | { readonly type: 'evicted'; readonly count: number }
   /** A call has outlasted its timeout twice. */
   | { readonly type: 'overdue' }
   /** It uses too much memory outside its heap. */
@@ -83,6 +86,7 @@ export const PULSES_MISSED_MAX = 4;
 const PULSE_MIN_MS = 125;
 /** Lines that are kept between two reports; the rest is counted. */
 const LOG_LINES_MAX = 1000;
+const TRIM_MS = 1000;
 const MIB = 1024 * 1024;
 
 export function pulseMsOf(timeoutMs: number): number {
@@ -154,6 +158,8 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
   const onOverdue = (): void => outbox.send({ type: 'overdue' });
   const slots = new Slots({ loaded, enter, table, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
   setInterval(() => table.beat(), pulseMsOf(timeoutMs));
+  setInterval(() => trimCaches(outbox), TRIM_MS);
+  watchGarbage();
   outbox.send({ type: 'loaded', unit: slots.unit });
   port.on('message', (message: SlotMessage | { readonly type: 'close' }) => {
     if (message.type === 'close') {
@@ -167,6 +173,13 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
     largeBytes += largeBytesIn(carried);
     slots.take({ ...message, deliveries, flat: null });
   });
+}
+
+/** An idle thread must give way too, when other threads fill the container. */
+function trimCaches(outbox: Outbox): void {
+  if (threadBudget.cachedBytes > 0) threadBudget.trim();
+  if (threadBudget.evictions > 0) outbox.send({ type: 'evicted', count: threadBudget.evictions });
+  threadBudget.evictions = 0;
 }
 
 async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {

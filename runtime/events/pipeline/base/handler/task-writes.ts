@@ -11,6 +11,7 @@ import { taskValueText } from '../../../../../core/events/results/task-changes.t
 import type { ChunkPosition } from '../../../../../core/events/streams/stream-notes.ts';
 import type { Clock } from '../../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
+import { threadBudget } from '../../../../kit/thread-memory.ts';
 import type { StartTimer } from '../../../shared/seams.ts';
 import type { CallMain, MainCall } from './main-calls.ts';
 
@@ -19,6 +20,9 @@ const CHUNK_MAX = 1 << 20;
 const BATCH_CHARS = 200 << 10;
 const UNSTORED_MAX = 16 << 20;
 const BEAT_MS = 200;
+
+/** `write` cannot wait, so chunks only count: caches and other work give way to them. */
+const memory = threadBudget.workAccount();
 
 interface Time {
   readonly clock: Pick<Clock, 'elapsedMs' | 'isVirtual'>;
@@ -78,6 +82,7 @@ export class TaskWrites {
     this.#batch.lines.push(line);
     this.#batch.chars += chars;
     this.#unstored += chars;
+    memory.bytes += chars;
   };
 
   readonly checkpoint = (value: unknown): Promise<void> => {
@@ -133,6 +138,7 @@ export class TaskWrites {
       this.#sentMs = this.#time.clock.elapsedMs();
       this.#last = { sequence: await this.#send(batch.lines.join('\n')), count: batch.lines.length };
       this.#unstored -= batch.chars;
+      memory.bytes -= batch.chars;
     });
     return batch;
   }

@@ -8,12 +8,12 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { clearInterval, setInterval } from 'node:timers';
-import { getHeapStatistics } from 'node:v8';
 import { SLOW_START_MS } from '../../../../../core/events/scheduling/slow-start.ts';
 import { HIGH_USE } from '../../../../../core/kit/memory-budget.ts';
 import { preciseMs } from '../../../../kit/clock.ts';
+import { isTight, limitGarbage, watchGarbage } from '../../../../kit/container-garbage.ts';
 import { collectGarbage } from '../../../../kit/large-garbage.ts';
-import { type MemoryUse, memoryUse, threadBudget } from '../../../../kit/thread-memory.ts';
+import { containerBytes, type MemoryUse, memoryUse, threadBudget } from '../../../../kit/thread-memory.ts';
 import type { MemoryStatus } from '../pipeline-status.ts';
 
 /** No pipeline has this name. */
@@ -23,8 +23,6 @@ const FULL_USE = 0.8;
 const LOOK_MS = 500;
 /** Forced collections take at most one part in so many of the time. */
 const COLLECT_RATIO = 50;
-/** Of a container that is getting full: so much new garbage is worth a collection. */
-const GARBAGE_SHARE = 0.1;
 const SHOWN_MS = 60_000;
 
 export class MemoryWatch {
@@ -37,7 +35,6 @@ export class MemoryWatch {
   #asked = { atMs: -1, isFull: false };
   #hasHeldWork = false;
   #collectAtMs = 0;
-  #aliveBytes = 0;
   #evicted = { count: threadBudget.evictions, atMs: -Infinity };
 
   /** @param directory  of the stores of keys */
@@ -46,6 +43,7 @@ export class MemoryWatch {
     this.#unwritten = directory && join(directory, FILE);
     this.#hasCrashed = this.#unwritten !== null && isLeftOver(this.#unwritten);
     if (this.hasCrashed || this.budget.limitBytes <= SMALL_BYTES) this.#writeFile();
+    watchGarbage(signal);
     const timer = setInterval(() => this.#look(), LOOK_MS).unref();
     signal.addEventListener('abort', () => clearInterval(timer), { once: true });
   }
@@ -57,9 +55,9 @@ export class MemoryWatch {
 
   get use(): MemoryUse {
     const use = memoryUse();
-    if (use.share <= HIGH_USE) return use;
-    this.#writeFile();
-    if (use.of === 'container') this.#limitGarbage(GARBAGE_SHARE * use.limitBytes);
+    if (use.share > HIGH_USE) this.#writeFile();
+    // A busy thread is late for its timers.
+    if (containerBytes < Infinity && isTight(use.share)) limitGarbage();
     return use;
   }
 
@@ -90,15 +88,6 @@ export class MemoryWatch {
     this.#hasHeldWork = false;
   }
 
-  /** V8 does not know how full the container is, and would let garbage grow up to the heap's limit. */
-  #limitGarbage(bytesMax: number): void {
-    const bytes = allocatedBytes();
-    this.#aliveBytes = Math.min(this.#aliveBytes, bytes);
-    if (bytes - this.#aliveBytes < bytesMax) return;
-    collectGarbage();
-    this.#aliveBytes = allocatedBytes();
-  }
-
   #writeFile(): void {
     const path = this.#unwritten;
     if (path === null || this.#signal.aborted) return;
@@ -112,11 +101,6 @@ export class MemoryWatch {
     attempt(() => mkdirSync(dirname(path), { recursive: true, mode: 0o700 }));
     attempt(() => writeFileSync(path, String(process.pid), { mode: 0o600 }));
   }
-}
-
-function allocatedBytes(): number {
-  const heap = getHeapStatistics();
-  return heap.used_heap_size + heap.external_memory;
 }
 
 /** Processes may share the directory. In a container, each start has the same id. */

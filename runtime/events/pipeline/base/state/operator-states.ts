@@ -12,6 +12,8 @@ import { getHeapStatistics } from 'node:v8';
 import type { EmittedEvent } from '../../../../../core/events/contracts.ts';
 import { PartitionState } from '../../../../../core/events/operators/partition-state.ts';
 import { stateEvent } from '../../../../../core/events/operators/state-log.ts';
+import type { WorkAccount } from '../../../../../core/kit/memory-budget.ts';
+import { threadBudget } from '../../../../kit/thread-memory.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import type { StateTopic } from './state-topic.ts';
 
@@ -38,10 +40,13 @@ interface OwnedState {
 export class OperatorStates {
   readonly #options: OperatorStatesOptions;
   readonly #owned = new Map<number, OwnedState>();
+  /** Tables cannot be evicted, so caches and other work give way to them. */
+  readonly #memory: WorkAccount;
   #unchecked = 0;
 
   constructor(options: OperatorStatesOptions) {
     this.#options = options;
+    this.#memory = threadBudget.workAccount(Infinity, options.signal);
   }
 
   /** The states of these partitions and of all that are assigned to this member. @throws the signal's reason on closing */
@@ -54,6 +59,7 @@ export class OperatorStates {
         this.#owned.set(partition, { state, assignment: assignments.get(partition) ?? null });
       }
     }
+    this.#count();
     return new Map([...this.#owned].map(([partition, { state }]) => [partition, state]));
   }
 
@@ -64,11 +70,17 @@ export class OperatorStates {
 
   readonly #hasRoom = (): boolean => {
     if (this.#unchecked-- > 0) return true;
-    let bytes = 0;
-    for (const { state } of this.#owned.values()) for (const table of state.tables) bytes += table.bytes;
+    const bytes = this.#count();
     this.#unchecked = bytes < BYTES_MAX ? SUM_EVERY : 0;
     return bytes < BYTES_MAX;
   };
+
+  #count(): number {
+    let bytes = 0;
+    for (const { state } of this.#owned.values()) for (const table of state.tables) bytes += table.bytes;
+    this.#memory.bytes = Math.ceil(bytes);
+    return bytes;
+  }
 
   #dropMoved(): void {
     if (!this.#options.subscription.hasAssignments) return;

@@ -17,7 +17,7 @@ import type { TreeAccess, WatchZnode } from '../../../../../core/hooks/tree-acce
 import { PluginError } from '../../../../../core/kit/errors.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
 import { sharedAbort, sharedSignal } from '../../../../kit/shared-abort.ts';
-import { workerLimitOf } from '../../../../kit/thread-memory.ts';
+import { threadBudget, workerLimitOf } from '../../../../kit/thread-memory.ts';
 import { namedLog } from '../../../shared/pipeline-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import type { Znodes } from '../../../shared/znodes.ts';
@@ -233,6 +233,7 @@ export function contextOf(
     signal: draining,
     checkpoint: null,
     ...(eventLog === null ? {} : { eventLog }),
+    workAccount: () => threadBudget.workAccount(),
     ...(brokerGroups === null ? {} : { brokerGroups }),
     ...(tree === null ? {} : { tree }),
     ...(watch === null ? {} : { watch }),
