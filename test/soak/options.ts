@@ -110,7 +110,7 @@ export const HELP = `npm run soak -- <name> [options]
                  a burst fills: nothing acknowledged may be lost, and disk and heap must end within 1.3 times of the second month's.
                  It needs Linux and unshare
     --runs N           how many runs each day, and as many jobs (100)
-    --months N         how long; below 4 there is no burst (12)
+    --months N         how long; below 6 there is no burst (12)
     --days N           instead of months: only prints the sizes after each of so many days
 
   growing        three processes on Apache Kafka and ZooKeeper, through growth from 1 to 4 to 12 partitions, rolling deploys, kills and

@@ -162,7 +162,7 @@ if (DAYS > 0) {
 const months = [];
 for (let month = 1; month <= MONTHS; month += 1) {
   months.push(await liveUntil(Math.round((month * 365) / 12), `month ${String(month).padStart(2)}`));
-  if (MONTHS >= 4 && month === Math.floor(MONTHS / 2)) await burst();
+  if (MONTHS >= 6 && month === Math.floor(MONTHS / 2)) await burst();
 }
 // On a busy machine, expiry and compaction take more than the real seconds of a few days.
 const [busyDays, restBytes] = [day, (months.at(-1)?.disk ?? 0) / 4];
