@@ -34,6 +34,7 @@ import {
 import { addEarlyEvent, expireEarlyEvents, keepEvent, storedAtMsOf } from './early-events.ts';
 import { messageOf, propertiesOf, UsageError } from './errors.ts';
 import { BegunJobs, stepOfJob } from './job-rules.ts';
+import { awaitNewerCode, lookForNewerCode } from './newer-runs.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { onFailureStep } from './on-failure.ts';
 import type { Workflow } from './replay.ts';
@@ -138,6 +139,7 @@ export class WorkflowHandler {
       if (timer.name === 'retry') retryIfDue(turn);
       else if (timer.name === 'cancel') cancelRun(turn, cancelText(undefined), propertiesOf(timer.data));
       else if (!isVersioned) passTimer(turn.cached);
+      else lookForNewerCode(turn);
       if (head.status === 'not-started') expireEarlyEvents(turn);
       else if (head.status === 'running') await turn.proceed();
       else {
@@ -268,14 +270,18 @@ export class WorkflowHandler {
       run.nowMs = this.#context.clock.now();
       if (isRetried(run.head, call.labels)) turn.retry();
       const wasHeld = run.head.held?.error;
+      const wasStuck = run.head.stuck;
       await act(turn);
+      awaitNewerCode(turn, wasStuck);
       giveResults(turn);
       if (beginNext(turn)) await turn.proceed();
       this.#jobs.noteQueued(run);
       const result = turn.result();
-      const { held } = run.head;
-      if (held && held.error !== wasHeld)
-        this.#warn(key, `held ${held.step}`, `it is held until you retry or cancel it: ${held.error}`, held);
+      const { held, stuck, version } = run.head;
+      if (held && held.error !== wasHeld) {
+        const until = stuck?.lookAfterMs ? `a process with version ${version} has it` : 'you retry or cancel it';
+        this.#warn(key, `held ${held.step}`, `it is held until ${until}: ${held.error}`, held);
+      }
       cached.token = run.head.token;
       this.#cache.keep(key, cached);
       return run.head.status === 'not-started' && run.early.size === 0

@@ -94,6 +94,8 @@ export interface RunHead
     readonly stack?: string | undefined;
     readonly rejectsCallers?: boolean;
     hasLetter?: boolean;
+    /** Set if older code has stopped it: the wait until it next looks for code of its version. */
+    lookAfterMs?: number;
   };
 }
 

@@ -117,6 +117,8 @@ export class Oracle {
   readonly #history: (readonly [string, Outcome])[] = [];
   #consumed: number | null = null;
   #isStopped = false;
+  /** While older code holds it: its next look for newer code. */
+  #look: { readonly atMs: number; readonly afterMs: number } | null = null;
   #nowMs: number;
 
   constructor(program: Program, nowMs: number) {
@@ -153,6 +155,12 @@ export class Oracle {
   }
 
   passTime(untilMs: number): void {
+    while (this.#look !== null && this.#look.atMs <= untilMs) {
+      this.#nowMs = this.#look.atMs;
+      this.#lookAfter(2 * this.#look.afterMs);
+      this.#isStopped = this.#look !== null;
+      this.#turn();
+    }
     for (let due = this.#firstDue(untilMs); due && !this.#isStopped && !this.ending; due = this.#firstDue(untilMs)) {
       this.#nowMs = due[1].dueMs;
       this.#turn();
@@ -160,8 +168,12 @@ export class Oracle {
     this.#nowMs = untilMs;
   }
 
+  #lookAfter(afterMs: number): void {
+    this.#look = this.#version > this.program.version ? { atMs: this.#nowMs + afterMs, afterMs } : null;
+  }
+
   retry(): void {
-    this.#isStopped = false;
+    [this.#isStopped, this.#look] = [false, null];
     for (const work of this.#work.values()) if (work.state === 'held') work.state = 'waiting';
     this.#turn();
     if (this.status !== 'held') this.marks.add('repaired');
@@ -196,6 +208,7 @@ export class Oracle {
     for (const one of this.#history.slice(this.#consumed ?? 0)) if (run?.outcome === null) run.settle(one);
     if (run === null || run.outcome === 'bug') {
       this.#isStopped = true;
+      this.#lookAfter(2000);
       return void this.marks.add(run ? 'bug' : this.#version > this.program.version ? 'newer' : 'misfit');
     }
     [this.fitting, this.#consumed] = [this.program, this.#history.length];

@@ -235,6 +235,39 @@ t('a call whose event is refused says how to send a corrected one', async () => 
   assert.equal([await status(), calls], ['done', ['sent']]);
 });
 
+for (const [type, ending, last] of [
+  ['go', 'done', 'ship'],
+  ['cancel', 'cancelled', 'undo new'],
+] as const)
+  t(`a run that gets "${type}" in an old process of a rolling deploy continues in a new one`, async () => {
+    const old: Run = ({ waitFor, step }) => waitFor('go').then(() => step('ship', () => calls.push('ship')));
+    const next: Run = (context) => undoable(context, 'new').then(() => old(context, null));
+    await open(next, { version: 2 });
+    await send('start');
+    code = old;
+    await restart();
+    await send(type);
+    await topology.advance(HOUR);
+    assert.equal([await status(), calls], ['held', ['new']]);
+    assert.equal(log().match(/it is held until [^:]*/g), ['it is held until a process with version 2 has it']);
+    await retry();
+    code = next;
+    await restart({ version: 2 });
+    await topology.advance(5 * 60_000);
+    assert.equal([await status(), calls], [ending, ['new', last]]);
+  });
+
+t('a run that its own code holds stays held through a rollback and a deploy', async () => {
+  await open(async () => (isDown ? fail(new Error('a bug')) : null), { version: 2 });
+  await send('start');
+  await restart();
+  await send('other');
+  isDown = false;
+  await restart({ version: 2 });
+  await topology.advance(HOUR);
+  assert.is(await status(), 'held');
+});
+
 t('more steps than one commit holds still fit after a restart, and one retry releases them all', async () => {
   await open(({ step }) => Promise.all(Array.from({ length: 450 }, (_, n) => step(`${n}`, flaky))));
   await send('start');
