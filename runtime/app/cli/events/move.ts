@@ -18,7 +18,8 @@ interface MoveFlags extends AskFlags {
   readonly partitions?: number;
 }
 
-const KEEPS_HANDLED = 'keepHandledMs does not apply on Kafka: remove it, and set retentionMs to delete old events';
+const KEEPS_HANDLED =
+  'keepHandledMs, which jobs have by default, does not apply on Kafka: remove it if you have set it. To delete old events, set retention.ms on the cluster';
 
 export async function moveEvents(topic: string | undefined, flags: MoveFlags): Promise<number> {
   const { clientPort, json, to, from, registry, partitions } = flags;

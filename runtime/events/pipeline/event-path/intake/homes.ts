@@ -119,12 +119,12 @@ export class Homes {
       return false;
     }
     const why = `its topic has ${shape.partitions} partitions now, and it pauses while its keys move`;
-    if (this.#doing === null) seams.log.info(why);
+    if (this.#doing === null) seams.log.warn(why);
     this.#doing = step.type === 'sort' ? why : `${why}: it waits for partitions ${step.partitions.join(', ')}`;
     if (step.type === 'wait') await seams.clock.wait(LOOK_MS, signal);
     else {
       const moved = chosen.has(0) ? await this.#writer.move(chosen, this.#moves(shape, notes)) : 0;
-      if (moved > 0) seams.log.info(`${moved} records of keys have moved to their new partitions`);
+      if (moved > 0) seams.log.warn(`${moved} records of keys have moved to their new partitions`);
       await this.#empty(own, shape);
       await this.#writer.note(chosen, { ...shape, isSorted: true });
     }
