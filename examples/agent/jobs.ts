@@ -32,7 +32,8 @@ export const schedule = defineHandler({
   state: Schedule,
   create(_options, { clock }) {
     function timersOf(wanted?: z.infer<typeof Schedule> | null) {
-      const next = wanted && new Cron(wanted.cron, { timezone: wanted.timezone }).nextRun(new Date(clock.now()));
+      const cron = wanted && new Cron(wanted.cron, { timezone: wanted.timezone, fixedTimeRule: 'no-wildcard' });
+      const next = cron?.nextRun(new Date(clock.now()));
       return { ask: next ? { at: next } : null };
     }
     return {

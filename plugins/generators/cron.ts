@@ -11,6 +11,8 @@
  *
  * The generator notices a change of the system clock within a minute. If the clock moves forward, it fires once for all the skipped runs.
  * If the clock moves back, a run repeats only after the schedule's usual interval.
+ *
+ * A time of day without `*` or `/` fires once, even if daylight saving time skips or repeats it.
  */
 
 import { Cron } from 'croner';
@@ -61,7 +63,7 @@ export default defineGenerator({
     { schedule, timezone, type, data, count, catchUp, key, keyPerTick },
     { clock, log, signal, checkpoint, standbySince },
   ) {
-    const calendar = new Calendar(new Cron(schedule, { timezone, paused: true }), clock);
+    const calendar = new Calendar(new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' }), clock);
     const hasCheckpoints = standbySince !== undefined || catchUp > 0;
     const before = hasCheckpoints ? reachedBy(checkpoint, clock.now()) : NOTHING;
     const missed = new MissedTimes({ calendar, catchUp, log });

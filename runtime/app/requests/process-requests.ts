@@ -94,6 +94,9 @@ function scheduleOf({ name, generator }: PipelineConfig): readonly Schedule[] {
   const options: Partial<Record<string, unknown>> = { ...(generator.options as object) };
   const schedule = String(options.schedule);
   const timezone = String(options.timezone ?? 'UTC');
-  const due = new Cron(schedule, { timezone, paused: true }).nextRuns(DUE_MAX, new Date(wallMs()));
+  const due = new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' }).nextRuns(
+    DUE_MAX,
+    new Date(wallMs()),
+  );
   return [{ pipeline: name, schedule, timezone, due: due.map((time) => time.getTime()) }];
 }

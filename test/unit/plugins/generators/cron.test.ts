@@ -240,4 +240,43 @@ generator('refuses an invalid schedule and time zone, and warns of a schedule th
   assert.equal(bench.lines, ['cron: 0 0 30 2 * never fires again']);
 });
 
+/** The times in UTC that fire from `from` to `to`: either as they come, or as the latest `catchUp` after a downtime. */
+async function firedBetween(options: object, [from, to]: readonly [string, string], catchUp = 0): Promise<string[]> {
+  const [lastMs, endMs] = [Date.parse(from), Date.parse(to)];
+  const bench = makeBench();
+  bench.clock.set(catchUp > 0 ? endMs : lastMs);
+  const resumed = { ...bench, context: { ...bench.context, checkpoint: { lastMs, made: 1 } } };
+  const source = await makeGenerator(cron, { ...options, catchUp }, resumed);
+  const seen: string[] = [];
+  const end = (async () => {
+    for await (const yielded of source) seen.push(/T(\d\d:\d\d)/.exec(JSON.stringify(yielded))?.[1] ?? '');
+  })().catch(() => {});
+  await bench.clock.advance(endMs - bench.clock.now());
+  bench.stop.abort(new Error('the test is over'));
+  await end;
+  return seen;
+}
+
+for (const [timezone, schedule, from, to, expected] of [
+  ['Europe/Berlin', '30 2 * * *', '03-30T00:00', '04-01T12:00', '01:30 01:00 00:30'],
+  ['Europe/Berlin', '30 2 * * *', '10-26T00:00', '10-28T12:00', '00:30 00:30 01:30'],
+  ['Europe/Berlin', '30 2 * * *', '10-27T01:10', '10-28T12:00', '01:30'],
+  ['Europe/Berlin', '30 2 * * *', '10-25T00:00', '10-27T01:10', '00:30 00:30 00:30'],
+  ['Europe/Berlin', '30 2,14 * * *', '03-30T12:00', '03-31T20:00', '13:30 01:00 12:30'],
+  ['Europe/Berlin', '30 2,14 * * *', '10-26T12:00', '10-27T20:00', '12:30 00:30 13:30'],
+  ['Europe/Berlin', '0,30 1-3 * * *', '03-30T23:00', '03-31T12:00', '00:00 00:30 01:00 01:30'],
+  ['Europe/Berlin', '30 * * * *', '10-26T23:00', '10-27T03:00', '23:30 00:30 01:30 02:30'],
+  ['America/New_York', '0 0 2 * * SUN', '03-01T00:00', '03-18T00:00', '07:00 07:00 06:00'],
+  ['America/New_York', '0 1 * * *', '11-02T00:00', '11-04T06:00', '05:00 05:00 06:00'],
+  ['America/Santiago', '@daily', '09-07T00:00', '09-09T12:00', '04:00 04:00 03:00'],
+  ['Australia/Lord_Howe', '15 2 * * *', '10-04T00:00', '10-07T00:00', '15:45 15:30 15:15'],
+] as const) {
+  generator(`${schedule} fires once for each time when the clocks of ${timezone} change, from ${from}`, async () => {
+    for (const catchUp of [0, 1, 2, 3, 10]) {
+      const fired = await firedBetween({ schedule, timezone }, [`2024-${from}Z`, `2024-${to}Z`], catchUp);
+      assert.equal(fired, expected.split(' ').slice(-catchUp), `catchUp ${catchUp}`);
+    }
+  });
+}
+
 generator.run();
