@@ -89,7 +89,18 @@ export interface Failure {
 /** The longest delay that a handler can request. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
 
+/** Never throws, even if a getter of the error does. */
 export function failureOf(error: unknown): Failure {
+  try {
+    return readFailure(error);
+  } catch {
+    return { message: UNREADABLE, retryable: true };
+  }
+}
+
+const UNREADABLE = 'an object that cannot be shown';
+
+function readFailure(error: unknown): Failure {
   const facts = propertiesOf(error);
   const { retryAfterMs, code } = facts;
   const isFinal = error instanceof NonRetryableError || facts.name === 'NonRetryableError';
@@ -112,9 +123,15 @@ const CONTENT_MAX = 1000;
 
 /** Several database and API clients throw plain objects, whose `toString` says nothing. */
 function messageOf(error: unknown): string {
-  if (isError(error)) return error.name === 'Error' ? error.message : `${error.name}: ${error.message}`;
-  if (typeof error !== 'object' || error === null) return String(error);
-  const content = contentOf(error);
+  if (!isError(error)) return shown(error);
+  // Code such as `error.message = response.body` leaves a message that is no string.
+  const message = shown(error.message);
+  return error.name === 'Error' ? message : `${error.name}: ${message}`;
+}
+
+function shown(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return String(value);
+  const content = contentOf(value);
   return content.length > CONTENT_MAX ? `${content.slice(0, CONTENT_MAX)} …` : content;
 }
 
@@ -132,7 +149,7 @@ function contentOf(object: object): string {
     const own = typeof object.toString === 'function' && !Array.isArray(object) ? String(object) : '[object';
     return own.startsWith('[object') ? (JSON.stringify(object, plain) ?? own) : own;
   } catch {
-    return 'an object that cannot be shown';
+    return UNREADABLE;
   }
 }
 

@@ -145,6 +145,15 @@ export function taskValueText(value: unknown, what: string, max = TASK_VALUE_MAX
 }
 
 export function plainErrorOf(thrown: unknown, causesLeft = CAUSES_MAX): PlainError {
+  try {
+    return readError(thrown, causesLeft);
+  } catch {
+    // A getter has thrown.
+    return { name: 'Error', message: failureOf(thrown).message.slice(0, ERROR_TEXT_MAX) };
+  }
+}
+
+function readError(thrown: unknown, causesLeft: number): PlainError {
   const { name, message, stack, code, cause, errors } = propertiesOf(thrown);
   const cut = (text: unknown): string => String(text).slice(0, ERROR_TEXT_MAX);
   const next: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
