@@ -32,6 +32,11 @@ export class RunningCalls {
     waitObserversOf(clock).add(this.#onWait);
   }
 
+  /** Whether the caller is a handler. It must not wait for the clock to advance: the test may be advancing it already. */
+  get isInside(): boolean {
+    return this.#current.getStore() !== undefined;
+  }
+
   async track<Result>(pipeline: string, act: () => Result): Promise<Awaited<Result>> {
     const call = { pipeline, waits: 0, waitedMs: 0 };
     this.#calls.add(call);

@@ -220,7 +220,7 @@ export class TestTopology extends Operations {
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
     await this.#parts.pipelines.publish(topicName(topic), await writeEvents(topic, events));
-    await this.clock.advance(0);
+    await this.#runDueWork();
   }
 
   /**
@@ -382,7 +382,7 @@ export class TestTopology extends Operations {
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../../events/pipeline/operations/maintenance/erase.ts');
     const result = await this.#advanceUntilSettled(run());
-    await this.clock.advance(0);
+    await this.#runDueWork();
     return result;
   }
 
@@ -391,12 +391,18 @@ export class TestTopology extends Operations {
     return this.#localCalls.observe(name, params, this.#host);
   }
 
+  async #runDueWork(): Promise<void> {
+    if (!this.#parts.calls.isInside) await this.clock.advance(0);
+  }
+
   async #advanceUntilSettled<Value>(promise: Promise<Value>): Promise<Value> {
     let isOver = false;
     void Promise.allSettled([promise]).then(() => {
       isOver = true;
     });
-    await this.#parts.calls.advanceUntil(() => isOver);
+    const { calls } = this.#parts;
+    const advancing = calls.advanceUntil(() => isOver);
+    await (calls.isInside ? Promise.race([advancing, promise]) : advancing);
     return await promise;
   }
 

@@ -282,6 +282,17 @@ export class VirtualClock implements Clock {
 const CALLBACK = 'Immediate';
 const FILE_REQUEST = /^(FSReq|CloseReq|FileHandleCloseReq)/;
 
+let sharedTurn: Promise<readonly string[]> | null = null;
+
+/** Clocks that advance at once share the turn. Otherwise each would take the other's turn for work, and never be idle. */
+function activeAfterTurn(): Promise<readonly string[]> {
+  sharedTurn ??= nextTurn().then(() => {
+    sharedTurn = null;
+    return process.getActiveResourcesInfo();
+  });
+  return sharedTurn;
+}
+
 /**
  * Waits until this thread is idle, so that only the clock can make anything happen. After each turn of the event loop no promise is
  * left to be resolved, and Node.js counts the rest: callbacks for the next turn, and requests to the file system, which include the
@@ -292,8 +303,7 @@ export async function untilIdle(): Promise<void> {
   let turns = 0;
   let fileTurns = 0;
   while (turns < TURNS_MAX && fileTurns < FILE_TURNS_MAX) {
-    await nextTurn();
-    const active = process.getActiveResourcesInfo();
+    const active = await activeAfterTurn();
     if (active.includes(CALLBACK)) {
       turns += 1;
     } else if (active.some((name) => FILE_REQUEST.test(name))) {
