@@ -61,9 +61,15 @@ function withoutRetention(propagator: StepConfig): StepConfig {
   const { use } = propagator;
   if (use !== 'log' && use !== 'kafka') return propagator;
   let { options } = propagator;
+  // Compaction would keep only the last letter of each key.
+  const cleanup = translate(use, 'cleanup', 'delete');
+  const isCompacted = /compact|both/.test(String(cleanup.path.reduce(fieldOf, options)));
+  if (isCompacted) options = withValue(options, cleanup.path, cleanup.wanted);
+  // With `delete`, the broker's default retention would begin to apply.
+  const mustOverride = isCompacted && use === 'kafka';
   for (const option of ['retentionMs', 'retentionBytes', ...(use === 'log' ? ['keepHandledMs'] : [])]) {
     const { path, wanted } = translate(use, option, null);
-    if (path.reduce(fieldOf, options) != null) options = withValue(options, path, wanted);
+    if (mustOverride || path.reduce(fieldOf, options) != null) options = withValue(options, path, wanted);
   }
   return options === propagator.options ? propagator : { ...propagator, options };
 }

@@ -150,4 +150,18 @@ short('a reload opens and closes declared topics', async () => {
   }
 });
 
+short('a topic of dead letters is compacted only if its own entry says so', async () => {
+  const pipelines = [{ name: 'report', topic: 'a.dead-letters', handler: 'log' }];
+  const topics = { 'b.dead-letters': { cleanup: 'compact' } };
+  for (const [use, optionsOf] of [
+    ['log', (cleanup: string) => ({ cleanup })],
+    ['kafka', (cleanup: string) => ({ brokers: 'k:9092', settings: { 'cleanup.policy': cleanup } })],
+  ] as const) {
+    const found = await propagatorsOf({ propagator: { use, options: optionsOf('compact') }, pipelines, topics });
+    assert.match(JSON.stringify(found['a.dead-letters']?.options), /"cleanup(\.policy)?":"delete"/);
+    assert.match(JSON.stringify(found['b.dead-letters']?.options), /"cleanup(\.policy)?":"compact"/);
+    if (use === 'kafka') assert.match(JSON.stringify(found['a.dead-letters']?.options), /"retention.ms":"-1"/);
+  }
+});
+
 short.run();
