@@ -113,6 +113,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   #lastCommit: Promise<unknown> = Promise.resolve();
   #loops = 0;
   #hasEnded = false;
+  #hasWarned = false;
 
   /** Use `runtime.consumer`. */
   constructor(parts: ConsumerParts) {
@@ -120,7 +121,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.group = parts.options.group;
     this.#parts = parts;
     this.#source = parts.source;
-    this.deliveries$ = from(this);
+    this.deliveries$ = from({ [Symbol.asyncIterator]: () => this.#subscribe() });
     void parts.source.ended.then(() => {
       this.#hasEnded = true;
       this.#onRoom?.();
@@ -172,6 +173,18 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
 
   get #isManual(): boolean {
     return this.#parts.options.ack === 'manual';
+  }
+
+  #subscribe(): AsyncGenerator<Item> {
+    if (this.#parts.options.ack === undefined && !this.#hasWarned) {
+      this.#hasWarned = true;
+      this.#parts.warn(
+        `consumer ${this.group} of topic ${this.topic} commits each event as soon as deliveries$ has emitted it, ` +
+          'so a crash loses those that wait in concatMap or other asynchronous work. ' +
+          "Set ack: 'manual' and call ack() after the work, or ack: 'auto' if the work is synchronous",
+      );
+    }
+    return this[Symbol.asyncIterator]();
   }
 
   async *#untilAcked(): AsyncGenerator<Item> {
