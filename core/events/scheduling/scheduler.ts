@@ -793,7 +793,12 @@ export class Scheduler {
     if (Math.abs(stepMs) <= CLOCK_STEP_MS) return;
     const durations = this.#due.items.filter(({ status }) => status === 'retrying' || status === 'throttled');
     for (const event of durations) this.#due.add(event.dueMs + stepMs, event);
-    if (stepMs < 0) this.timers.forgetMarks();
+    if (stepMs > 0) return;
+    this.timers.forgetMarks();
+    // Their tasks have ended, whatever the clock says now.
+    const outcomes = this.#due.items.filter(({ kind, status }) => kind === WORK_KINDS.outcome && status === 'armed');
+    outcomes.sort((a, b) => a.dueMs - b.dueMs || a.order - b.order);
+    for (const outcome of outcomes) if (outcome.dueMs > wallMs) this.#due.add(Math.floor(wallMs), outcome);
   }
 
   #delay(event: PendingEvent, dueMs: number, { wallMs }: Instant): void {

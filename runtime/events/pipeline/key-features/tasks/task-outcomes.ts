@@ -102,10 +102,10 @@ export class TaskOutcomes implements CommitPart {
 
   /** Gives the scheduler an outcome. @returns null if it has it already */
   offer(task: StoredTask): PendingEvent | null {
-    const { intake, pipeline } = this.#options;
+    const { intake, pipeline, clock } = this.#options;
     const [partition, event] = [intake.partitionOf(task.home) ?? task.home, taskEvent(task, pipeline)];
     const delivery = { topic: intake.topic.name, partition, offset: -1, key: task.key, event };
-    return intake.scheduler.timers.armOutcome(delivery, task.dueMs);
+    return intake.scheduler.timers.armOutcome(delivery, Math.min(task.dueMs, Math.floor(clock.now())));
   }
 
   /** Commits the outcomes that something holds up. Call it after the executor has started what it can. */

@@ -33,6 +33,7 @@ import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { CommitPart, Commits } from '../../event-path/commit/commit.ts';
 import type { LeavingTasks } from '../../event-path/intake/handover.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
+import { BackoffShift } from './backoff-shift.ts';
 import { LingeringCalls } from './lingering-calls.ts';
 import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
@@ -77,6 +78,7 @@ export class Tasks implements LeavingTasks {
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
   readonly #lingering: LingeringCalls;
+  readonly #backoffs: BackoffShift;
   readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
   /** `intake.loads` when the cursors last started over; null if they have to. */
   #loads: number | null = null;
@@ -108,6 +110,7 @@ export class Tasks implements LeavingTasks {
     this.#options = options;
     this.#records = records;
     this.#lingering = new LingeringCalls(options);
+    this.#backoffs = new BackoffShift(intake, records, options.onChange);
     this.isPaused = options.areTasksPaused();
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
     this.parts = [outcomes, records];
@@ -278,10 +281,12 @@ export class Tasks implements LeavingTasks {
     this.#options.onChange();
   }
 
-  #takeDue({ wallMs, elapsedMs }: Instant, mayEnd: boolean): void {
+  #takeDue(now: Instant, mayEnd: boolean): void {
+    const { wallMs, elapsedMs } = now;
     const { intake } = this.#options;
     const { wake, outcome } = this.#cursors;
     if (this.#loads !== intake.loads) this.#reset(elapsedMs);
+    this.#backoffs.follow(now);
     for (const ref of this.#freed) {
       this.#follow(this.#records.read(ref));
       this.#freed.delete(ref);
@@ -294,12 +299,14 @@ export class Tasks implements LeavingTasks {
       };
     const roomIn = (home: number): number =>
       intake.scheduler.timers.overdueIn(intake.partitionOf(home) ?? home) > TAKE_MAX ? 0 : TAKE_MAX;
+    // Every outcome is due, also one from before the clock was set back.
+    const outcomeMs = outcome.take(
+      Number.MAX_SAFE_INTEGER,
+      roomIn,
+      visit((task) => this.outcomes.offer(task)),
+    );
     const nextMs = Math.min(
-      outcome.take(
-        wallMs,
-        roomIn,
-        visit((task) => this.outcomes.offer(task)),
-      ),
+      outcomeMs === Infinity ? Infinity : wallMs,
       wake.take(
         wallMs,
         () => (!mayEnd || this.outcomes.isFull || this.overdueRequests.size >= TAKE_MAX ? 0 : TAKE_MAX),

@@ -1,5 +1,6 @@
 /** Pipelines on a machine whose clock is set by an hour, forward and back: delays by elapsed time are not affected. */
 
+import { defineHandler } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from '../../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -66,6 +67,57 @@ for (const [where, byMs] of SET) {
     assert.equal(timesIn(running, 'out'), [1000]);
   });
 }
+
+/** Each key's task fails once, and then takes a second. */
+async function startTasks(keys: number) {
+  const ended: string[] = [];
+  const use = defineHandler({
+    name: 'p',
+    tasks: true,
+    concurrency: 1000,
+    create: (_, { clock }) => ({
+      handle: () => ({ tasks: { work: { data: null } } }),
+      async runTask(_task, { attempt, signal }) {
+        if (attempt === 1) throw new Error('not yet');
+        await clock.wait(1000, signal);
+        return null;
+      },
+      onTask: ({ key }) => void ended.push(key),
+    }),
+  });
+  const handler = { use, retry: { delayMs: 10_000, maxDelayMs: 10_000, jitter: 0 } };
+  topology = await testTopology({ propagator: 'log', pipelines: [{ name: 'p', topic: 'in', handler }] });
+  await topology.publish(
+    'in',
+    Array.from({ length: keys }, (_, key) => ({ type: 'a', partitionkey: String(key) })),
+  );
+  return { running: topology, ended };
+}
+
+t('with the clock set back, tasks are retried when their delay is over', async () => {
+  const { running, ended } = await startTasks(300);
+  await running.advance(2000);
+  running.clock.set(running.clock.now() - HOUR_MS);
+  await running.publish('in', { type: 'a', partitionkey: 'later' });
+  await running.advance(8500);
+  assert.is(ended.length, 0);
+  await running.advance(1000);
+  assert.is(ended.length, 300);
+  await running.advance(2000);
+  assert.equal(ended.slice(300), ['later']);
+});
+
+t("with the clock set back, a task's outcome does not wait", async () => {
+  const { running, ended } = await startTasks(1);
+  await running.advance(10_500);
+  await running.pause('p');
+  await running.advance(1000);
+  assert.equal(ended, []);
+  running.clock.set(running.clock.now() - HOUR_MS);
+  await running.resume('p');
+  await running.advance(1000);
+  assert.equal(ended, ['0']);
+});
 
 t('an event delayed until noon is handled at noon, whatever the clock said before', async () => {
   const running = await start(FORWARD, OUT);

@@ -1,0 +1,72 @@
+/**
+ * A task's backoff is a duration, but it is stored in wall time. So when the clock is set back, this moves the stored times along,
+ * a page at a time. A clock that is set forward only makes each task's next attempt early.
+ */
+
+import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
+import { isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
+import type { StoredTask } from '../../../../../core/events/tasks/task-record.ts';
+import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
+
+/** A smaller step is not worth the writes. */
+const STEP_MIN_MS = 1000;
+const PAGE = 256;
+
+interface Sweep {
+  readonly home: number;
+  readonly byMs: number;
+  /** The last time that the old clock showed. Backoffs that end before it were set by the new one. */
+  readonly afterMs: number;
+  from: string;
+}
+
+export class BackoffShift {
+  readonly #intake: TaskIntake;
+  readonly #records: TaskRecords;
+  readonly #onChange: () => void;
+  readonly #sweeps: Sweep[] = [];
+  #last: Instant | null = null;
+  #writes = 0;
+
+  constructor(intake: TaskIntake, records: TaskRecords, onChange: () => void) {
+    this.#intake = intake;
+    this.#records = records;
+    this.#onChange = onChange;
+  }
+
+  follow(now: Instant): void {
+    const { mirror } = this.#intake.store;
+    const last = this.#last ?? now;
+    const byMs = Math.round(last.wallMs - last.elapsedMs - (now.wallMs - now.elapsedMs));
+    if (byMs > STEP_MIN_MS) {
+      for (const home of Object.keys(mirror.counts.partitions).map(Number))
+        this.#sweeps.push({ home, byMs, afterMs: last.wallMs, from: '' });
+    }
+    this.#last = now;
+    for (let sweep = this.#sweeps[0]; sweep !== undefined && this.#writes === 0; sweep = this.#sweeps[0]) {
+      const { home, from } = sweep;
+      const isOwn = this.#intake.partitionOf(home) !== null;
+      const entries = isOwn ? mirror.read(({ tasks }) => tasks.timed('wake', home, { from, limit: PAGE })) : [];
+      for (const { name, at } of entries) {
+        const task = this.#records.read(name);
+        if (task !== null) this.#move(task, sweep);
+        sweep.from = `${at}\0`;
+      }
+      if (entries.length < PAGE) this.#sweeps.shift();
+    }
+  }
+
+  #move(task: StoredTask, { byMs, afterMs }: Sweep): void {
+    // A write would hide that a leftover task may have run.
+    if (task.request || task.isAborted || task.dueMs < afterMs || isLeftover(task, this.#intake.loadOf(task.home)))
+      return;
+    const add: TaskWrite['add'] = (stored, draft) => {
+      if (stored.dueMs === task.dueMs) this.#records.update(stored, { dueMs: Math.max(1, task.dueMs - byMs) }, draft);
+    };
+    this.#writes += 1;
+    this.#records.write(task, { count: 1, isRetried: true, add }, () => {
+      this.#writes -= 1;
+      if (this.#writes === 0) queueMicrotask(this.#onChange);
+    });
+  }
+}
