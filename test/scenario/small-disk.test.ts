@@ -401,6 +401,21 @@ t('dead letters that a pipeline reads get no default retention, only their own',
   assert.equal(found, ['null null', '7000 null', '5000 9000']);
 });
 
+t('a seek back keeps the delayed events that have left the topic', async () => {
+  const handled: string[] = [];
+  const use = ({ id }: { id: string }): void => void handled.push(id);
+  const runtime = await begin({ pipelines: [{ name: 'p', topic: 'in', handler: { use } }] });
+  const later = { notbefore: '2999-01-01T00:00:00Z' };
+  for (const event of [{ id: 'removed', ...later }, { id: 'once' }, { id: 'again', ...later }, { id: 'now' }])
+    await runtime.publish('in', { type: 'job', partitionkey: 'k', ...event });
+  await eventually(() => statusOf(runtime, 'p')?.stored === 2 && handled.length === 2);
+  await (await topicOf(runtime, 'in')).partition(0).removeBefore(1);
+  await (await runtime.eventLog()).seek('in', 'p', { offset: 2 });
+  await eventually(() => handled.length === 3);
+  assert.match(lines.join(), 'has cleared 1 delayed');
+  await eventually(() => statusOf(runtime, 'p')?.delayed === 2);
+});
+
 t('a seek to the start keeps the waiting events that have left the topic', async () => {
   const handled: string[] = [];
   let isBroken = true;

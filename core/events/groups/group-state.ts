@@ -36,7 +36,7 @@ export interface CommittedOffset extends GroupPosition {
   readonly client?: ClientNote;
   /** The version that this znode got at the last seek. Absent if there has been no seek. */
   readonly seek?: number | undefined;
-  /** The partition's start at that seek, if it went there. Waiting events below it stay, because they are not delivered again. */
+  /** The partition's start at that seek, unless it went to `end`. Waiting events below it stay, because they are not delivered again. */
   readonly keptBelow?: number | undefined;
   /** No position note that counts is below this offset of the group's state topic. Absent if no member of the event log has written it. */
   readonly notesFrom?: number | undefined;

@@ -266,8 +266,9 @@ export class ConsumerGroup {
     const chosen = this.#options.partitions.filter(({ index }) => partition === undefined || index === partition);
     await this.#setOffsets(chosen, async (one) => {
       const committed = await this.#committedAt(one, place);
-      const isToStart = place !== 'end' && one.start > 0 && committed.offset <= one.start;
-      return { ...committed, seek: this.#offsets.nextSeek(one.index), ...(isToStart ? { keptBelow: one.start } : {}) };
+      // No later seek could bring back a waiting event that has left the topic.
+      const keeps = place !== 'end' && one.start > 0;
+      return { ...committed, seek: this.#offsets.nextSeek(one.index), ...(keeps ? { keptBelow: one.start } : {}) };
     });
   }
 
