@@ -65,6 +65,13 @@ t('a port in use and a data directory that is a file fail by name', async () => 
   await new Promise((resolve) => server.close(resolve));
 });
 
+t('a schedule for a job of an app passes on an empty disk', async () => {
+  const pipelines = [{ name: 'cleanup', generator: { use: 'cron', options: { schedule: '0 3 * * *' } } }];
+  writeFileSync(join(directory.path, '.threadkeeperrc.json'), JSON.stringify({ pipelines }));
+  const { exitCode, failures } = await doctor();
+  assert.equal([exitCode, failures], [0, []]);
+});
+
 t('a backup folder fails until its share is mounted, and is not created', async () => {
   configure({ replicas: 1, clientPort: 0, dataDir: './data', backup: { to: './share/shop' } });
   assert.match((await doctor()).failures[0]?.found ?? '', 'mount or create it');

@@ -30,6 +30,7 @@ export interface DirectoryFact {
   readonly path: string;
   /** Why it cannot be used, with the path; null: it can. */
   readonly problem: string | null;
+  readonly isInUse?: boolean;
   readonly freeBytes: number | null;
   /** Median time of a small synced write; null: not measured. */
   readonly syncMs: number | null;
@@ -111,7 +112,14 @@ export function judgePort({ use, host, port, error, isOptional = false }: PortFa
   return finding('port', 'fail', `${where}: ${error}`, 'choose another port');
 }
 
-export function judgeDirectory({ path, problem, freeBytes, syncMs }: DirectoryFact): Finding {
+export function judgeDirectory({ path, problem, isInUse, freeBytes, syncMs }: DirectoryFact): Finding {
+  if (problem !== null && isInUse)
+    return finding(
+      'directory',
+      'fail',
+      problem,
+      'if that is this project, check it with threadkeeper status, or stop it first',
+    );
   if (problem !== null) return finding('directory', 'fail', problem, 'choose another directory, or solve this problem');
   const free = freeBytes === null ? '' : `, ${mebibytes(freeBytes)} free`;
   const sync = syncMs === null ? '' : `, a synced write takes ${syncMs.toFixed(1)} ms`;

@@ -26,7 +26,7 @@ import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { allPorts } from '../../ensemble/replica/ensemble-ports.ts';
 import { checkDataDirectory, type DataDirectorySpec } from '../../ensemble/storage/data-directory.ts';
 import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
-import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
+import { DataDirectoryError, DirectoryInUseError } from '../../ensemble/storage/errors.ts';
 import { readSessionSecret } from '../../ensemble/storage/session-secret.ts';
 import { preciseMs, wallMs } from '../../kit/clock.ts';
 import { FolderLocation } from '../backup/continuous/folder-location.ts';
@@ -158,7 +158,8 @@ function whyRefused(place: DataDirectorySpec, nowMs: number): DirectoryFact | nu
     readSessionSecret(path);
     return null;
   } catch (error) {
-    return { path, freeBytes: null, syncMs: null, newestMs: null, problem: messageOf(error) };
+    const isInUse = error instanceof DirectoryInUseError;
+    return { path, freeBytes: null, syncMs: null, newestMs: null, problem: messageOf(error), isInUse };
   }
 }
 

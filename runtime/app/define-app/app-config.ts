@@ -128,10 +128,12 @@ export async function commandOptions(file: LoadOptions['file']): Promise<Command
   return assumed.length === 0 ? options : { ...options, assumed, adjust: adjustFor(handlers, loaded) };
 }
 
-/** The entries that have settings and no code. Only an app can complete one that has no topic either. */
+/** The entries that have settings or a schedule, and no handler. Only an app can complete one that has no topic either. */
 function handlersNamedIn(content: unknown): readonly string[] {
   const { pipelines } = propertiesOf(content);
-  const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter(isOnlyOptions);
+  const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter((entry) =>
+    isOnlyOptions({ ...entry, generator: undefined }),
+  );
   return open.some(({ topic }) => topic === undefined)
     ? open.flatMap(({ name }) => (typeof name === 'string' ? name : []))
     : [];
