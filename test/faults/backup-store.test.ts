@@ -54,6 +54,29 @@ t('a stop sends its last moment after more failures than one request is retried 
   );
 });
 
+t('credentials stay out of the status and the log, also if the store repeats them', async () => {
+  const env = { ...MOCK_ENV, AWS_SESSION_TOKEN: 'mock-token' };
+  const runtime = await start({ ...options(), config: configOf({ everyMs: 100 }), env });
+  try {
+    await firstMoment();
+    const body = `<Error><Code>Denied</Code><Message>not ${Object.values(env).join(' ')}</Message></Error>`;
+    store.intercept = () => ({ status: 403, body });
+    await runtime.client().create('/more', '');
+    let status = '';
+    await eventually(
+      async () => {
+        status = JSON.stringify(await runtime.status());
+        return status.includes('Denied') && logged.join().includes('Denied');
+      },
+      { withinMs: 60_000 },
+    );
+    for (const secret of Object.values(env)) assert.not.match(status + logged.join(), secret);
+  } finally {
+    store.intercept = (_, serve) => serve();
+    await runtime.stop();
+  }
+});
+
 t('a guest that is stopped in the middle of its takeover sends the last moment', async () => {
   const config = { ...configOf(), propagator: 'log', topics: { orders: { partitions: 1 } } };
   const [owner, guest] = [await joinRuntime({ ...options(), config }), await joinRuntime({ ...options(), config })];

@@ -318,6 +318,42 @@ t(
   },
 );
 
+async function idle(runtime: Runtime): Promise<void> {
+  const isIdle = async (): Promise<boolean> => {
+    const { sentBytes } = await safe(runtime);
+    return (await safe(runtime)).sentBytes === sentBytes;
+  };
+  await eventually(isIdle, { withinMs: 60_000 });
+}
+
+t('a backup that is emptied under a running process is sent again', async () => {
+  // So that an upload notices it, not a renewal.
+  const runtime = await open({ leaseMs: 600_000 });
+  await fill(runtime, 2);
+  await idle(runtime);
+  fs.renameSync(at('backup'), at('gone'));
+  await order(runtime, 'after');
+  await safe(runtime);
+  await runtime.stop();
+  lose('data');
+  assert.is((await idsIn(await open())).length, 5);
+});
+
+t('nothing counts as safe while the head is missing, and the moments stay until it is back', async () => {
+  const runtime = await open({ leaseMs: 600_000 });
+  await order(runtime, 'before');
+  await idle(runtime);
+  const moments = fs.readdirSync(at('backup/moments'));
+  fs.renameSync(at('backup/head'), at('head'));
+  await order(runtime, 'after');
+  await eventually(async () => (await runtime.status()).backup?.safeAtMs === null, { withinMs: 60_000 });
+  const { stdout, stderr } = await runThreadkeeper(['verify', at('backup')]);
+  assert.match(stdout + stderr, 'its head is missing');
+  fs.renameSync(at('head'), at('backup/head'));
+  await safe(runtime);
+  assert.ok(moments.every((name) => fs.existsSync(at('backup/moments', name))));
+});
+
 async function stopUntilLeaseEnds(): Promise<void> {
   await (await open()).stop();
   await eventually(() => !isHeld(readClaim(at('data'), at('backup'))));

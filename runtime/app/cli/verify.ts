@@ -18,7 +18,8 @@ interface VerifyFlags extends RestoreFlags {
 }
 
 export async function runVerify(target: string, flags: VerifyFlags): Promise<ExitCode> {
-  if (isBucket(target) || existsSync(join(target, 'head'))) return await verifyContinuous(target, flags);
+  if (isBucket(target) || ['head', 'moments'].some((name) => existsSync(join(target, name))))
+    return await verifyContinuous(target, flags);
   try {
     return report(
       withProgress(resolve(target), resolve(flags.logDir ?? target), resolve(flags.storeDir ?? target)),

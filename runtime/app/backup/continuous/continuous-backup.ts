@@ -231,8 +231,12 @@ export class ContinuousBackup {
     try {
       this.#closed.signal.throwIfAborted();
       this.#thread ??= this.#startThread();
-      const { problem, isSuperseded, ...traffic } = await raceAbort(call(this.#thread.writer), this.#closed.signal);
+      const { problem, isSuperseded, isLost, ...traffic } = await raceAbort(
+        call(this.#thread.writer),
+        this.#closed.signal,
+      );
       this.#traffic = traffic;
+      if (isLost) this.#safeAtMs = null;
       if (!isSuperseded) return problem;
       // A deleted directory only looks superseded, and its lock stops the runtime.
       if (!hasLockFile(this.#plan.dataDir)) return 'the data directory was deleted';

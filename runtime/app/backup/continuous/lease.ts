@@ -56,6 +56,9 @@ export interface FoundHead extends Omit<StoredHead, 'body'> {
 /** This directory must not write the backup, and its process must not continue. */
 export class SupersededError extends BackupError {}
 
+/** No moment can be restored. */
+export class MissingHeadError extends BackupError {}
+
 const NOTHING: Committed = { newest: null, writer: null, cuts: [] };
 
 /** Null: the location is empty. @throws BackupError */
@@ -65,7 +68,7 @@ export async function readHead(location: Location): Promise<FoundHead | null> {
     for await (const name of location.list('moments')) {
       // Its first writer may have begun since the first look.
       if ((await location.readHead()) !== null) return await readHead(location);
-      throw new BackupError(
+      throw new MissingHeadError(
         `${location.name} has ${name}, but its head is missing: put it back. If you still have the data directory, you can choose a new location instead`,
       );
     }
@@ -215,7 +218,10 @@ export class Lease {
     for (let attempt = 0; attempt < 2 && this.#held !== null; attempt += 1) {
       if (await this.#replace(this.#held, changeOf(this.#held.head))) return;
       // A write whose response was lost has changed the tag too.
-      const found = await readHead(location);
+      const found = await readHead(location).catch((error) => {
+        if (error instanceof MissingHeadError) this.#held = null;
+        throw error;
+      });
       if (found !== null && found.head.session !== this.#session) {
         this.#noteLoss();
         throw takenError(location, found.head);

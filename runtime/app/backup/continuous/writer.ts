@@ -24,6 +24,7 @@ import {
   Lease,
   type LeaseOptions,
   LeaseWatch,
+  MissingHeadError,
   readHead,
   SupersededError,
   takenError,
@@ -64,6 +65,8 @@ export interface WriterReport extends Readonly<Traffic> {
   readonly problem: string | null;
   /** Whether the process must end. */
   readonly isSuperseded: boolean;
+  /** Whether the earlier moments can no longer be restored. */
+  readonly isLost: boolean;
 }
 
 export class BackupWriter {
@@ -80,6 +83,8 @@ export class BackupWriter {
   #examined: ReadonlyMap<string, ExaminedFile> = new Map();
   /** Blocks of attempts that have failed since the last commit. */
   readonly #sent = new Set<string>();
+  /** And their moments. */
+  readonly #uncommitted = new Set<string>();
   /** Everything before this moment is removed. */
   #removedTo: string | null = null;
   #removeAtMs = 0;
@@ -114,6 +119,8 @@ export class BackupWriter {
         return null;
       } catch (error) {
         if (['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error) ?? '')) await this.#removeUncommitted();
+        if (error instanceof MissingHeadError && (await this.#clearIfEmptied()))
+          throw new MissingHeadError(`${this.#location.name} was emptied, so everything is sent again`);
         throw error;
       } finally {
         for (const folder of links) fs.rmSync(folder, { recursive: true, force: true });
@@ -131,8 +138,12 @@ export class BackupWriter {
 
   async #reported(work: () => Promise<string | null>): Promise<WriterReport> {
     const outcome = await work().then(
-      (problem) => ({ problem, isSuperseded: false }),
-      (error) => ({ problem: messageOf(error), isSuperseded: error instanceof SupersededError }),
+      (problem) => ({ problem, isSuperseded: false, isLost: false }),
+      (error) => ({
+        problem: messageOf(error),
+        isSuperseded: error instanceof SupersededError,
+        isLost: error instanceof MissingHeadError,
+      }),
     );
     return { ...outcome, ...this.#location.traffic };
   }
@@ -186,10 +197,12 @@ export class BackupWriter {
       const place = { number, timeMs, elapsedMs, step, base: bases.at(-1), previous: head.newest };
       const { name, body } = encodeMoment(contents, place);
       await this.#location.put(name, body);
+      this.#uncommitted.add(name);
       const cuts = head.cuts.filter((cut) => cut >= (this.#removedTo ?? ''));
       const takenAt = dateMoments([...cuts, name], { ...head.takenAt, [name]: elapsedMs }, head.clock);
       await this.#lease.commit(head.newest, { newest: name, takenAt, cuts: step === 0 ? [...cuts, name] : cuts });
       this.#moments = [...bases, { ...contents, name, step }];
+      this.#uncommitted.clear();
       this.#sent.clear();
     }
     this.#examined = new Map(
@@ -231,6 +244,15 @@ export class BackupWriter {
         return [file.path, { copies: file.copies, stamp: row.length === 0 ? '' : file.stamp, blocks: row, tail }];
       }),
     );
+  }
+
+  /** An upload to an emptied location looks like a backup without its head, and would block every later one. */
+  async #clearIfEmptied(): Promise<boolean> {
+    for await (const name of this.#location.list('moments')) if (!this.#uncommitted.has(name)) return false;
+    const names = [...this.#sent, ...this.#uncommitted];
+    this.#sent.clear();
+    for (const name of names) await this.#location.remove(name);
+    return true;
   }
 
   /** On a full disk, failed attempts would use up all the room that retention frees. */
