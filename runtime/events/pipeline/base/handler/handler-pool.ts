@@ -283,7 +283,7 @@ class PoolThread implements HandlerThread {
     }
   }
 
-  /** Counts looks and not time, so that a process that was suspended does not take its threads for blocked. */
+  /** Counts missed checks instead of time, so that a suspended process does not mistake its threads for blocked. */
   #watchPulse(): void {
     const { timeoutMs } = this.#parts.origin;
     let [last, missed] = [this.#table.pulse, 0];

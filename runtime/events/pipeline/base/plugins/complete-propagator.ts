@@ -50,7 +50,7 @@ export function completePropagator(given: AppendingPropagator) {
 export function completeSubscription(given: NotingSubscription) {
   return {
     isTransactional: given.progress !== undefined,
-    /** Without them, this member has every partition, always. */
+    /** Without `assignments`, this member always has every partition. */
     hasAssignments: given.assignments !== undefined,
     hasOffsets: given.offsetsOf !== undefined,
     positions: given.positions ?? null,

@@ -43,7 +43,7 @@ import type { Topics } from '../topics/topics.ts';
 import type { StateTopic } from './state-topic.ts';
 
 const MIB = 1024 * 1024;
-/** A crash repeats this much of the topic. A save costs as much for one change of a page as for many. */
+/** When to save. A crash rereads the topic since the last save, but rare saves are cheaper: many changes share one page write. */
 const SAVE = {
   everyMs: 5000,
   usefulBytes: Math.min(72 * MIB, threadBudget.workBytesMax / 2),
@@ -108,7 +108,7 @@ export class StateMirror {
   /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
   #takeovers = 0;
   #position = NEW_STORE;
-  /** Begins the ids of the events that were applied directly. */
+  /** The id prefix of the events that this process has applied directly. */
   #idPrefix = '';
   #idCount = 0;
   #loggedMs = 0;
@@ -134,7 +134,7 @@ export class StateMirror {
     return this.#status === 'ready' || this.#status === 'absent';
   }
 
-  /** Whether more is unsaved than its disk should have to take at once. */
+  /** Whether the unsaved changes are far more than the disk should take in one save. */
   get isSaveLate(): boolean {
     return this.#store.unsavedBytes > 2 * (this.#store.unsavedBytesMax ?? Infinity);
   }
@@ -242,7 +242,7 @@ export class StateMirror {
     } while (!this.isReady);
   }
 
-  /** Leaves the folder to the store that it replaces, until that has closed. */
+  /** Opens the folder only after the mirror that this one replaces has closed. */
   openAfter(other: StateMirror): void {
     const closed = other.#closed ?? new Promise<void>((resolve) => (other.#onClosed = resolve));
     void this.#queue.run(() => raceAbort(closed, this.#closing.signal));

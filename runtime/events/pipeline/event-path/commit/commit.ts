@@ -10,7 +10,7 @@ import type { Draft } from './draft.ts';
 export type Commit = HandledCommit | GivenUpCommit | DroppedCommit | RecordsCommit;
 
 interface CommitBase {
-  /** They end together. */
+  /** The events that this commit finishes, all or none. */
   readonly events: readonly PendingEvent[];
   readonly result: RepliedResult;
   /** Called once, however the commit ends. */
