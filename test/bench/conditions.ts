@@ -18,7 +18,7 @@ export interface Conditions {
 export function conditions(directory: string): Conditions {
   return {
     date: new Date().toISOString().slice(0, 16).replace('T', ' '),
-    command: `npm run bench -- ${process.argv.slice(2).join(' ')}`,
+    command: `npm run bench -- ${process.argv.slice(2).map(quoted).join(' ')}`,
     commit: said('git', ['describe', '--always', '--dirty']),
     machine: `${cpus().length} × ${cpus()[0]?.model ?? 'unknown'}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${type()} ${release()}`,
     disk: said('findmnt', ['--noheadings', '--output', 'FSTYPE', '--target', directory]),
@@ -33,6 +33,11 @@ export function showConditions(taken: Conditions): string {
     `- \`${taken.command}\` on ${taken.date} UTC at commit ${taken.commit}; load average before: ${taken.loadBefore.toFixed(2)}`,
     `- ${taken.machine}, ${taken.disk}; Node.js ${taken.node}; ${taken.java}`,
   ].join('\n');
+}
+
+/** As you type it into a shell. */
+function quoted(argument: string): string {
+  return /^[\w./=-]+$/.test(argument) ? argument : `'${argument}'`;
 }
 
 /** What a program prints, on either stream (java tells its version on stderr); `none` where it does not exist. */
