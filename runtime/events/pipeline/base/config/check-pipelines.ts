@@ -31,6 +31,10 @@ import { heapFlagWarning } from './heap-flag.ts';
 import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
 import { scheduleWarnings } from './schedule-warnings.ts';
 
+const SLOW_CREATE_MS = 10_000;
+/** Only a warning: a call of the app in `create` works unless it is awaited, and nothing shows whether it is. */
+const SLOW_CREATE = `create has not returned after ${SLOW_CREATE_MS} ms, and the pipeline waits for it. If it awaits a call of its own app, remove that await: the call waits for the start`;
+
 /** A step that can be created: its plugin, its recipe, its validated options. */
 export interface CheckedStep<Step> {
   readonly name: string;
@@ -181,13 +185,28 @@ export function lostStateWarning(topic: string): string {
   return `topic ${topic} is in memory, so a restart loses the handler's state and timers: use the propagator log`;
 }
 
+/** An abandoned start must not keep the process alive. */
+function backgroundTimer(ms: number, onTime: () => void): () => void {
+  const timer = setTimeout(onTime, ms).unref();
+  return () => clearTimeout(timer);
+}
+
 /** Creates a step on this thread. @throws PluginError when `create` throws */
-export async function makeStep<Step>(step: CheckedStep<Step>, kind: StepKind, context: StepContext): Promise<Step> {
+export async function makeStep<Step>(
+  step: CheckedStep<Step>,
+  kind: StepKind,
+  context: StepContext,
+  startTimer = backgroundTimer,
+): Promise<Step> {
+  const log = namedLog(context.log, `${kind} ${step.name}`);
+  // A propagator may have a long log to recover.
+  const cancel = kind === 'propagator' ? null : startTimer(SLOW_CREATE_MS, () => log.warn(SLOW_CREATE));
   try {
-    const log = namedLog(context.log, `${kind} ${step.name}`);
     return await step.recipe.create(step.options, { ...context, log });
   } catch (cause) {
     throw new PluginError(step.plugin, `${kind} ${step.name}`, cause);
+  } finally {
+    cancel?.();
   }
 }
 
