@@ -33,7 +33,7 @@ import {
 } from './commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent, storedAtMsOf } from './early-events.ts';
 import { messageOf, propertiesOf, UsageError } from './errors.ts';
-import { BegunJobs, stepOfJob } from './job-rules.ts';
+import { BegunJobs, stepOfJob, warnOfOldData } from './job-rules.ts';
 import { awaitNewerCode, lookForNewerCode } from './newer-runs.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { onFailureStep } from './on-failure.ts';
@@ -66,6 +66,7 @@ export class WorkflowHandler {
   readonly #workflow: Workflow;
   readonly #context: HandlerContext;
   readonly #cache: RunCache;
+  readonly #createdMs: number;
   readonly #jobs = new BegunJobs();
   /** By kind: the elapsed time of the last warning, and how many were left out since. */
   readonly #warned = new Map<string, { readonly atMs: number; more: number }>();
@@ -73,6 +74,7 @@ export class WorkflowHandler {
   constructor(workflow: Workflow, context: HandlerContext) {
     this.#workflow = workflow;
     this.#context = context;
+    this.#createdMs = context.clock.now();
     this.#cache = new RunCache(
       (key) => ({ workflow, pipeline: context.pipeline, key, log: context.log, warn: this.#warn.bind(this, key) }),
       context.cache,
@@ -164,6 +166,7 @@ export class WorkflowHandler {
       if (isOver()) throw skipped(NOT_AWAITED);
       const isJob = record === stepOfJob(cached.run);
       if (isJob) this.#jobs.onBegin(key);
+      if (isJob) void warnOfOldData(cached, this.#createdMs);
       const step = await cached.alone(() => {
         // An earlier attempt may have changed the job's data.
         if (isJob && record.error !== undefined) cached.replay = null;

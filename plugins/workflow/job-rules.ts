@@ -1,11 +1,13 @@
 /** Where a job differs from a workflow with one step: its failure can be retried, and its key's latest start always runs (E335). */
 
 import { randomUUID } from 'node:crypto';
-import type { TaskOutcome } from '../../core/hooks/index.ts';
-import { propertiesOf } from './errors.ts';
+import type { CloudEvent, TaskOutcome } from '../../core/hooks/index.ts';
+import type { CachedRun } from './cache.ts';
+import { messageOf, propertiesOf } from './errors.ts';
 import type { Run, RunHead, StoredStep } from './run.ts';
 import { idOf } from './run-state.ts';
 import { skipped } from './step.ts';
+import { check } from './values.ts';
 
 export const JOB_STEP = 'run';
 
@@ -28,6 +30,24 @@ export function resetJob(run: Run): void {
   const step = stepOfJob(run);
   if (step !== undefined) run.begin(step);
   delete run.head.consumed;
+}
+
+/** A task keeps the priority and the attempts that it was queued with, so a start that changes them needs a new task. */
+export function requeueJob(run: Run, event: CloudEvent): void {
+  const step = stepOfJob(run);
+  const isSame = (name: string) => String(event[name]) === String(run.start?.event[name]);
+  if (step !== undefined && !['priority', 'workflowattempts'].every(isSame)) delete run.save(step).task;
+}
+
+/** A deploy may have changed `input` since it accepted the job. The job runs anyway, because its code may cope. Never rejects. */
+export async function warnOfOldData({ run, services }: CachedRun, deployedMs: number): Promise<void> {
+  const event = run.start?.event;
+  if (event === undefined || !(Date.parse(event.time ?? '') < deployedMs)) return;
+  const checked = await check(services.workflow.input, event.data, "the job's data").catch((error: unknown) => ({
+    error,
+  }));
+  if ('error' in checked)
+    services.warn('accepted', `${messageOf(checked.error)}. It was accepted earlier, so run gets it unchanged`);
 }
 
 /** A task's start is not stored, so only the handler that has queued a job knows that it has not begun. */

@@ -16,7 +16,7 @@ import { cancelText } from './commands.ts';
 import { keepEvent, storedAtMsOf, takeEarlyCancel } from './early-events.ts';
 import { noReplyError } from './errors.ts';
 import { digestOf, idsOfRun } from './ids.ts';
-import type { BegunJobs } from './job-rules.ts';
+import { type BegunJobs, requeueJob } from './job-rules.ts';
 import { keepOutcome } from './results.ts';
 import type { NewStart, Run, StoredEvent } from './run.ts';
 import { hasEnded } from './run-state.ts';
@@ -62,7 +62,10 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   }
   remember(run, event, hasEnded(head) ? start.number : head.number);
   if (hasEnded(head)) replace(turn, start);
-  else setStart(turn, start);
+  else {
+    requeueJob(run, event);
+    setStart(turn, start);
+  }
   addCaller(turn, head.callers, caller);
 }
 

@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { type App, type AppOptions, defineApp, joinRuntime, NonRetryableError, start } from 'threadkeeper';
 import { defineHandler, defineTopic, fields, number } from 'threadkeeper/plugin';
 import { isolateApps, testTopology } from 'threadkeeper/testing';
-import { defineWorkflow } from 'threadkeeper/workflow';
+import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
 import { eventually } from '../support/eventually.ts';
@@ -385,6 +385,41 @@ t('a start without room for its lock names the way out', async () => {
   } finally {
     fs.writeFileSync = write;
   }
+});
+
+t('a waiting job whose data the deployed schema refuses runs, with a warning', async () => {
+  const old = defineJob({ name: 'job', run: () => 'old' });
+  const before = define({ handlers: [old] });
+  const jobs = runsOf(before, old);
+  await jobs.pause();
+  for (const [key, n] of Object.entries({ fits: 1, unfit: 'two' })) {
+    await jobs.start({ n }, { key });
+    await eventually(async () => (await jobs.get(key)) !== undefined);
+  }
+  await before.stop();
+  const job = defineJob({ name: 'job', input: fields({ n: number() }), run: ({ data }) => data.n });
+  const after = runsOf(define({ handlers: [job] }), job);
+  await after.resume();
+  assert.equal([await after.result('fits'), await after.result('unfit')], [1, 'two']);
+  assert.match(
+    lines.filter((line) => line.includes('accepted earlier')).join(),
+    /^\[job handler job\] run "unfit": .*its schema: n: /,
+  );
+});
+
+t('a replay into a durable topic says that it starts over, and its advice drops the repeats', async () => {
+  const generator = { use: 'replay', options: { file: 'rows.csv', type: 'visit', id: 'id', key: 'who' } };
+  writeRc({ propagator: { use: 'log', options: { dedupeMs: 3_600_000 } }, pipelines: [{ name: 'visits', generator }] });
+  let rows = 'time,id,who\n';
+  for (const id of ['a', 'b']) {
+    rows += `2024-01-01,${id},ada\n2024-01-01,${id}2,${id}\n`;
+    writeFileSync(join(cwd, 'rows.csv'), rows);
+    const app = define({ handlers: [visits('v1')] });
+    await eventually(async () => (await app.stateOf('visits', id)) === 1);
+    if (id === 'b') assert.is(await app.request('visits', VISIT), 'v1 3');
+    await app.stop();
+  }
+  assert.match(lines.join(), /replay emits its whole file at every start/);
 });
 
 t.run();

@@ -76,6 +76,25 @@ t('a start replaces the data of a job that has not begun, and keeps its due time
   assert.equal(calls, [2]);
 });
 
+for (const delayMs of [0, MINUTE])
+  t(`a start replaces the priority and the attempts of a waiting job, with a delay of ${delayMs}`, async () => {
+    await open({ concurrency: 1 });
+    const seen: string[] = [];
+    jobs.stream('k').subscribe(({ type, data }) => seen.push(`${type} ${data}`));
+    for (const n of [1, 2]) await jobs.start({ n });
+    for (const priority of [5, 4, 1]) await jobs.start({ n: 10 + priority }, { ...k, priority, delayMs });
+    await topology.advance(20 * MINUTE);
+    assert.equal(calls.splice(0), [1, 11, 2]);
+    const ofReplacedTasks = delayMs === 0 ? ['end cancelled', 'end cancelled'] : [];
+    assert.equal(seen, [...ofReplacedTasks, 'data 11', 'end done', 'ended done']);
+    isDown = true;
+    await jobs.pause();
+    await Promise.all([1, 2, 3].map((n) => jobs.start({ n }, { ...k, attempts: n, delayMs })));
+    await jobs.resume();
+    assert.match(await failure(jobs.result('k')), /is failed: down$/);
+    assert.equal(calls, [3, 3, 3]);
+  });
+
 t('starts during a job run next, once, and each caller gets the result of its own start, of any size', async () => {
   await open({}, async (n, context) => `${await work(n, context)}`.repeat(300_000));
   await jobs.start({ n: 1 }, k);

@@ -262,6 +262,9 @@ interface WriterParts {
   readonly lease?: GeneratorLease | null;
 }
 
+const REPLAY_REPEATS =
+  'replay emits its whole file at every start, so rows repeat unless it has the option id and the topic has dedupeMs. Remove the generator once it is done';
+
 interface SourceParts extends Pick<StageParts, 'topic' | 'letters'> {
   readonly checked: CheckedPipeline;
   readonly generator: NonNullable<CheckedPipeline['generator']>;
@@ -282,6 +285,7 @@ async function makeSource(
   const ending = sharedAbort();
   const signal = sharedSignal(services.draining, ending.signal, ...lost);
   const reached = await readCheckpoint({ znodes, path, seams, signal: closing });
+  if (generator.name === 'replay' && topic.canPrepare) seams.log.warn(REPLAY_REPEATS);
   const health = new GeneratorHealth({ pipeline, generator: generator.name, log: seams.log });
   const context = {
     ...contextOf(storedName, topic.name, { ...services, draining: signal }),
