@@ -17,8 +17,8 @@ export interface TaskSetting<Data = unknown> {
   readonly limiter?: string | undefined;
   /** Sends a request instead of calling `runTask`. The reply is the task's result. */
   readonly request?: TaskRequest | undefined;
-  /** Starts nothing, and redrives the dead letter of this task's request, which has `staysOpen`. Pass no other field. */
-  readonly redrive?: true | undefined;
+  /** Starts nothing. Redrives the dead letter of this task's `staysOpen` request, or discards it if false. Pass no other field. */
+  readonly redrive?: boolean | undefined;
 }
 
 /** A request that a task sends. */

@@ -132,6 +132,10 @@ export interface StoredStep extends StepRecord, TaskOwner {
   checkpoint?: unknown;
   /** For a call: how often it was sent before with the same idempotency key. */
   repeat?: number | undefined;
+  /** For an open call of a run with a `version`: a digest of what it has sent. Absent before data format 10. */
+  sent?: string | undefined;
+  /** For a call: a retry has sent another event than the first. */
+  isCorrected?: true;
   /** Its `onExhausted` is `throw`. */
   throwsIfExhausted?: true;
   /** It has failed by using up its attempts. */
@@ -302,6 +306,7 @@ export class Run {
     const order = step.keepsOrder ? step.order : ++this.head.order;
     const isNew = (status !== 'abandoned' && step.kind !== 'emit') || step.hasLost;
     const cleared = { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined };
+    if (step.sent !== undefined) step.sent = undefined;
     this.head.bytes += sizeOf(fields?.result);
     this.save(Object.assign(step, { status, order, isNew, endedAtMs: this.nowMs }, cleared, fields));
   }
@@ -347,8 +352,9 @@ export class Run {
     this.save(step);
   }
 
-  redriveTask(step: StoredStep): void {
-    this.#tasks.set(taskNameOf(step), { redrive: true });
+  /** @param redrive  false discards the dead letter */
+  redriveTask(step: StoredStep, redrive: boolean): void {
+    this.#tasks.set(taskNameOf(step), { redrive });
     this.save(step);
   }
 

@@ -18,7 +18,7 @@ import {
   USAGE_CODE,
   UsageError,
 } from './errors.ts';
-import { callIdOf, causeIn } from './ids.ts';
+import { callIdOf, causeIn, digestOf } from './ids.ts';
 import { faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
@@ -32,6 +32,7 @@ const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline', 'undo', 'onExhauste
 const FINAL: readonly unknown[] = ['failed', 'cancelled', 'timeout', 'expired'];
 /** A schema has refused the event or the state, as after a deploy. */
 const INVALID: readonly unknown[] = [USAGE_CODE, 'invalid-event', 'invalid-state'];
+/** For a call that an earlier release has sent, without a digest. */
 const SAME_EVENT =
   '. A retry repeats the same event: to send a corrected one, first discard its dead letter on the web page';
 
@@ -129,7 +130,12 @@ export class Call extends Send {
 
   override start(run: Run, record: StoredStep): void {
     record.heldIn = undefined;
-    if (record.task !== undefined) return run.redriveTask(record);
+    const sent = run.isVersioned ? this.#digest() : undefined;
+    const isSame = (record.sent ?? sent) === sent;
+    // A corrected event is sent only once the old one's dead letter is discarded, so that never both are handled.
+    if (record.task !== undefined) return run.redriveTask(record, isSame);
+    record.sent = sent;
+    if (!isSame) record.isCorrected = true;
     const { workflow, pipeline: caller, key } = this.replay.services;
     const { cancelWith, timeoutMs, pipeline, onExhausted = workflow.retry.onExhausted } = this.options;
     const { partitionkey = this.event.subject } = this.event;
@@ -138,6 +144,7 @@ export class Call extends Send {
       ...this.event,
       workflowstep: callIdOf(run.head, record),
       workflowcall: (record.round ?? record.repeat) === undefined ? 'first' : 'retry',
+      ...(record.isCorrected && { workflowcorrected: 'true' }),
       workflowparent: `${caller}/${encodeURIComponent(Buffer.from(key).toString())}`,
     };
     if (cancelWith !== undefined && partitionkey !== undefined) {
@@ -165,6 +172,13 @@ export class Call extends Send {
     return 'value' in checked ? checked : { error: stepErrorOf(record) };
   }
 
+  #digest(): string {
+    const { data, ...attributes } = this.event;
+    const named = Object.entries(attributes).map(([name, value]) => `${name}=${String(value)}`);
+    const content = Buffer.isBuffer(data) ? data.toString('base64') : data;
+    return digestOf(this.topicName, this.options.pipeline, named.sort(), content);
+  }
+
   async #reply(): Promise<unknown> {
     const result = this.record?.result;
     const schema = typeof this.topic === 'string' || result === undefined ? undefined : this.topic.reply;
@@ -189,7 +203,7 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
     (FINAL.includes(error.code) && !isUnanswered) || (name === 'NonRetryableError' && !INVALID.includes(code));
   if (run.isVersioned && !isFinal && !isLate && !record.throwsIfExhausted) {
     if (!isOpen) Object.assign(record, { task: undefined, repeat: (record.repeat ?? 0) + 1 });
-    else if (INVALID.includes(code)) failure.error += SAME_EVENT;
+    else if (INVALID.includes(code) && record.sent === undefined) failure.error += SAME_EVENT;
     return error.code === 'discarded' ? void run.save(record) : run.hold(record, failure);
   }
   if (isOpen) run.abortTask(record);

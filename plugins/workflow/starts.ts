@@ -5,7 +5,7 @@
  *     no run                 begins one
  *     this start already     waits for the same run
  *     an ended run           replaces it, with `restart`
- *     a cancel under way     runs next, with `restart`
+ *     an undo under way      runs next, with `restart`
  *     an unfinished job      replaces its data, or runs next
  *     any other run          waits for it, unless its data differs
  */
@@ -16,7 +16,7 @@ import { cancelText } from './commands.ts';
 import { keepEvent, storedAtMsOf, takeEarlyCancel } from './early-events.ts';
 import { noReplyError } from './errors.ts';
 import { digestOf, idsOfRun } from './ids.ts';
-import { type BegunJobs, requeueJob } from './job-rules.ts';
+import { type BegunJobs, isExhaustedJob, requeueJob } from './job-rules.ts';
 import { keepOutcome } from './results.ts';
 import type { NewStart, Run, StoredEvent } from './run.ts';
 import { hasEnded } from './run-state.ts';
@@ -43,13 +43,15 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   }
   if (!workflow.restart) return join(turn, event, caller);
   const known = runOfStart(turn, event);
-  if (known === (head.number ?? 0)) return join(turn, event, caller, head.isJob);
+  if (known === (head.number ?? 0) && !correctsJob(run, event)) return join(turn, event, caller, head.isJob);
   const { next } = run.extras;
   if (next !== undefined && known === next.number) return setNext(turn, next, caller);
   if (known !== undefined && event.workflowcall !== 'retry')
     return refuse(turn, event, caller, 'it was sent before, and its run has been replaced');
   if (next !== undefined && !head.isJob) return joinNext(turn, next, event, caller);
-  if (!hasEnded(head) && !head.isJob && head.undoing !== 'cancelled') {
+  // A request that is repeated after a timeout still waits for the failure.
+  const followsFailure = run.isVersioned && head.undoing === 'failed' && (caller === null || !hasSameData(run, event));
+  if (!hasEnded(head) && !head.isJob && head.undoing !== 'cancelled' && !followsFailure) {
     // A caller that is refused may try again later.
     if (caller === null || hasSameData(run, event)) remember(run, event, head.number);
     return join(turn, event, caller);
@@ -67,6 +69,12 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
     setStart(turn, start);
   }
   addCaller(turn, head.callers, caller);
+}
+
+/** Whether the call that has started this failed job is retried with other data. */
+function correctsJob(run: Run, event: CloudEvent): boolean {
+  if (event.workflowcorrected === undefined || run.start === undefined || !isExhaustedJob(run)) return false;
+  return identityOf(run.start.event) === identityOf(event) && !hasSameData(run, event);
 }
 
 /** @returns whether an ended run has made way for its key's next start */

@@ -77,7 +77,8 @@ export function taskChangesOf(
     const at = `tasks.${name}`;
     if (setting === null) return { name, task: null };
     if (!hasFields(setting)) throw new RefusedError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
-    if (setting.redrive === true && Object.keys(setting).length === 1) return { name, task: null, redrives: true };
+    if (typeof setting.redrive === 'boolean' && Object.keys(setting).length === 1)
+      return { name, task: null, redrives: setting.redrive };
     const { progress, ...rest } = setting;
     const parsed = parseSetting(at, from === 'setState' ? rest : setting);
     if (progress === undefined) return { name, task: merged(parsed, identify(name, rest.request)) };

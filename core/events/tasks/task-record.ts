@@ -55,8 +55,8 @@ export interface SentRequest {
 export interface TaskChange {
   readonly name: string;
   readonly task: NewTask | null;
-  /** Instead, redrives the dead letter of its request. */
-  readonly redrives?: true;
+  /** Instead, redrives the dead letter of its request, or discards it if false. */
+  readonly redrives?: boolean;
   /** For a task from an export: how far it had come, and the text of its second note. */
   readonly imported?: Pick<StoredTask, 'id' | 'attempt' | 'dueMs' | 'isAborted' | 'isUncertain'> & {
     readonly hasEnded: boolean;
@@ -80,7 +80,7 @@ export interface TaskProgress {
   /** Since when its target has been unavailable, in wall time. */
   readonly outage?: { readonly sinceMs: number; readonly tries: number } | undefined;
   /** For a request that stays open: the last dead letter that `onTask` was told of. */
-  readonly letter?: { readonly id: string; readonly isToRedrive?: true };
+  readonly letter?: { readonly id: string; readonly isToRedrive?: true; readonly discards?: boolean };
   /** How often a thread or a process has ended while it ran. */
   readonly crashes?: number | undefined;
   /** Recorded before an attempt that may end the process. */

@@ -107,8 +107,8 @@ export class Pipelines {
 
   /** Use `startPipelines`. @internal */
   constructor(options: PipelinesOptions, seams: Seams, loader: PluginLoader, observeFeed: ObserveFeed) {
-    this.#running = new RunningPipelines(options, seams, loader, (replier, ids) =>
-      this.#maintenance.redriveRequests(replier, ids),
+    this.#running = new RunningPipelines(options, seams, loader, (replier, ids, discards) =>
+      this.#maintenance.redriveRequests(replier, ids, discards),
     );
     this.#lifecycle = new Lifecycle(this.#running);
     this.#maintenance = new Maintenance(this.#running, this.#lifecycle, options);

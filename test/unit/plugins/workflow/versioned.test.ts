@@ -78,6 +78,7 @@ const wait = (ms: number) => topology.clock.wait(ms, new AbortController().signa
 const log = () => topology.lines.join('\n');
 const undoable = ({ step }: RunContext, name: string) =>
   step(name, () => calls.push(name), { undo: () => calls.push(`undo ${name}`) });
+const failedWork = () => topology.status().pipelines.flatMap(({ name, work }) => (work?.failed ? name : []));
 const due = { type: 'due', partitionkey: 'b' };
 const fail = (error: unknown): never => {
   throw error;
@@ -223,16 +224,56 @@ for (const [parents, size] of [
     assert.equal([(await state(retried)).result, calls], [true, [cancelled]]);
   });
 
-t('a call whose event is refused says how to send a corrected one', async () => {
-  const mail = { name: 'mail', topic: 'mail', handler: defineJob({ name: 'mail', run: () => calls.push('sent') }) };
-  await open(({ call }) => call('mail', 'mail', due), {}, [mail]);
+for (const [what, topic, wrong] of [
+  ['type', 'mail', { type: 'due' }],
+  ['data', 'mail', { data: 'nobody' }],
+  ['topic', 'bank', { type: 'due' }],
+] as const)
+  t(`a retry sends a call whose ${what} is corrected, and leaves no dead letter`, async () => {
+    const run = ({ data: to }: CloudEvent) => (to === 'ada' ? calls.push(to) : fail(new Error('no such user')));
+    const mail = { name: 'mail', topic: 'mail', handler: defineJob({ name: 'mail', retry: { attempts: 1 }, run }) };
+    const right = { type: 'start', partitionkey: 'm', data: 'ada' };
+    await open(({ call }) => call('mail', topic, { ...right, ...wrong }), {}, [mail]);
+    await send('start');
+    await retry();
+    assert.is(await status(), 'held');
+    [calls, code] = [[], ({ call }) => call('mail', 'mail', right)];
+    await retry();
+    assert.equal([await status(), calls], ['done', ['ada']]);
+    assert.equal(failedWork(), []);
+  });
+
+t('a corrected call keeps its idempotency key through a restart, and the others are redriven', async () => {
+  const both =
+    (data: number): Run =>
+    ({ call }) =>
+      Promise.all([call('a', 'bank', { ...due, data }), call('b', 'bank', { ...due, data: 5 })]);
+  await open(both(1));
+  bank = ({ id, redriveof, data }) => flaky({ id: String(redriveof ?? id) }) && data;
   await send('start');
-  code = ({ call }) => call('mail', 'mail', { ...due, type: 'start' });
+  assert.equal(failedWork(), ['flow', 'bank']);
+  assert.is(topology.status().pipelines[0]?.tasks?.lastRetry, undefined);
+  const ids = calls.splice(0).sort();
+  [isDown, code] = [false, both(2)];
+  await restart();
   await retry();
-  assert.match((await state()).error ?? '', /discard its dead letter/);
-  await topology.redrive('mail', { to: 'out' });
+  assert.equal([(await state()).result, calls.sort()], [[2, 5], ids]);
+  assert.equal(failedWork(), []);
+});
+
+t('with restart, a start during the held undo of a failed run runs next', async () => {
+  const subscribe: Run = async ({ step }, card) => {
+    await step('seat', () => {}, { undo: (_, call) => flaky(call) });
+    return card === 'good' ? card : fail(new NonRetryableError('declined'));
+  };
+  await open(subscribe, { restart: true });
+  await send('start', 'bad');
+  await send('cancel');
+  await send('start', 'good');
+  assert.is(await status(), 'held');
+  isDown = false;
   await retry();
-  assert.equal([await status(), calls], ['done', ['sent']]);
+  assert.equal([await status(), (await state()).result, calls.length], ['done', 'good', 2]);
 });
 
 for (const [type, ending, last] of [

@@ -5,6 +5,7 @@
  *                                                                 └─▶ no such letter: the task ends as `discarded`
  *
  * Any redrive removes the letter's note in its own commit. So a note that outlasts our redrive has lost its letter.
+ * `{ redrive: false }` discards the letter, which leaves the note. So it takes the second path, unless another redrive came first.
  */
 
 import type { Reply } from '../../../../../core/events/results/reply.ts';
@@ -32,8 +33,9 @@ interface HeldRequestsOptions {
   readonly onChange: () => void;
 }
 
-/** The ids of letters, by task id. */
-type Letters = Map<string, string>;
+type Letter = NonNullable<StoredTask['letter']>;
+/** By task id. */
+type Letters = Map<string, Letter>;
 
 export class HeldRequests {
   readonly #options: HeldRequestsOptions;
@@ -54,35 +56,41 @@ export class HeldRequests {
         tasks.records.reportLetter(stored, letterId, afterReply(task, reply), draft);
       tasks.records.write(task, { count: REPORT_RECORDS, isRetried: true, add }, () => {});
       queueMicrotask(onChange);
-    } else if (this.#searched.get(task.id) === letterId)
-      tasks.attempts.conclude(task, requestFailure('discarded', 'it has no dead letter to redrive'));
-    else if (task.letter.isToRedrive) this.#want(task.request?.pipeline ?? '', task.id, letterId);
+    } else if (this.#searched.get(task.id)?.id === letterId) {
+      const why = task.letter.discards
+        ? 'its caller has discarded its dead letter, as for a corrected event'
+        : 'it has no dead letter to redrive';
+      tasks.attempts.conclude(task, requestFailure('discarded', why));
+    } else if (task.letter.isToRedrive) this.#want(task.request?.pipeline ?? '', task.id, task.letter);
   }
 
   onLooked(taskId: string): void {
     this.#searched.delete(taskId);
   }
 
-  #want(replier: string, taskId: string, letterId: string): void {
+  #want(replier: string, taskId: string, letter: Letter): void {
     const wanted = this.#wanted.get(replier) ?? new Map();
     this.#wanted.set(replier, wanted);
     if (wanted.size === 0) queueMicrotask(() => this.#redriveAll(replier, wanted).catch(() => {})); // closed
-    wanted.set(taskId, letterId);
+    wanted.set(taskId, letter);
   }
 
   async #redriveAll(replier: string, wanted: Letters): Promise<void> {
     while (wanted.size > 0) {
-      const batch = new Map(wanted);
-      await this.#redrive(replier, [...batch.keys()]);
-      for (const [taskId, letterId] of batch) {
+      const batch = [...wanted];
+      for (const discards of [false, true]) {
+        const taskIds = batch.flatMap(([taskId, letter]) => ((letter.discards ?? false) === discards ? taskId : []));
+        if (taskIds.length > 0) await this.#redrive(replier, taskIds, discards);
+      }
+      for (const [taskId, letter] of batch) {
         wanted.delete(taskId);
-        this.#searched.set(taskId, letterId);
+        this.#searched.set(taskId, letter);
         this.#options.lookFor(taskId);
       }
     }
   }
 
-  async #redrive(replier: string, taskIds: readonly string[]): Promise<void> {
+  async #redrive(replier: string, taskIds: readonly string[], discards: boolean): Promise<void> {
     const { intake, peers, seams, signal } = this.#options;
     const replyIds = new Set(taskIds.map((taskId) => taskReplyId({ caller: intake.pipeline, taskId })));
     let problem = '';
@@ -92,7 +100,7 @@ export class HeldRequests {
       problem = messageOf(error);
     };
     const redrive = async (): Promise<void> => {
-      await peers.redrive(replier, replyIds);
+      await peers.redrive(replier, replyIds, discards);
       // Another process may have redriven them.
       for (const { store } of peers.stagesOf(replier)) await store.query(() => {});
     };

@@ -25,8 +25,8 @@ export interface RequestPeers {
   replierOf(topic: string, wanted: string | undefined): string;
   /** Whether a pipeline of this stored name has committed something, and was not forgotten. */
   isKnown(pipeline: string): Promise<boolean>;
-  /** Redrives the dead letters of these requests. @throws Error while the pipeline cannot take a redrive */
-  redrive(pipeline: string, replyIds: ReadonlySet<unknown>): Promise<void>;
+  /** Redrives or discards the dead letters of these requests. @throws Error while the pipeline cannot take a redrive */
+  redrive(pipeline: string, replyIds: ReadonlySet<unknown>, discards: boolean): Promise<void>;
   /** Null without an ensemble. */
   readonly watch: WatchZnode | null;
 }

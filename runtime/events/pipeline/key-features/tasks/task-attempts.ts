@@ -259,7 +259,8 @@ export class TaskAttempts {
 
   /** Aborts the task's attempt if its committed record says so. */
   onStored(ref: string, task: StoredTask | null): void {
-    if (task?.status === 'ready' && task.failure !== undefined) this.#lastRetried = task;
+    // Nothing retries a request that is a dead letter.
+    if (task?.status === 'ready' && task.failure !== undefined && task.letter === undefined) this.#lastRetried = task;
     else if (this.#lastRetried?.ref === ref) this.#lastRetried = null;
     const attempt = this.#byRef.get(ref);
     if (attempt === undefined) return;

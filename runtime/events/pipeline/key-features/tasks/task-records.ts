@@ -198,8 +198,9 @@ export class TaskRecords implements CommitPart {
       this.#intake.store.mirror.read((records) => records.noteNames({ ...range, limit: 1, reverse: true }))[0];
     const last = lastRef === undefined ? null : this.read(lastRef, draft);
     const replaces = last !== null && isOpen(last);
-    if (redrives && replaces && last.letter) put({ ...last, letter: { ...last.letter, isToRedrive: true } }, draft);
-    if (redrives) return;
+    if (redrives !== undefined && replaces && last.letter)
+      put({ ...last, letter: { ...last.letter, isToRedrive: true, discards: !redrives } }, draft);
+    if (redrives !== undefined) return;
     if (replaces && imported?.hasEnded)
       throw new RangeError(`another task ${name} has not ended, so this one cannot be imported`);
     if (replaces && !last.isAborted) put({ ...last, isAborted: true }, draft);

@@ -104,12 +104,12 @@ export class Maintenance {
   }
 
   /** @param replier  a stored name */
-  async redriveRequests(replier: string, replyIds: ReadonlySet<unknown>): Promise<void> {
+  async redriveRequests(replier: string, replyIds: ReadonlySet<unknown>, discards: boolean): Promise<void> {
     const sinks = this.#running.services.requests.sinksOf(replier);
     if (sinks.length === 0) throw new RangeError(`pipeline ${replier} is not running`);
     for (const { name, intake } of this.#running.all())
       if (sinks.some((sink) => sink.intake === intake))
-        await this.redrive({ pipeline: name, limit: replyIds.size }, { replyIds });
+        await this.redrive({ pipeline: name, limit: replyIds.size, discards }, { replyIds });
   }
 
   async discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
