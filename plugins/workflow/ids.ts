@@ -29,6 +29,11 @@ export function callIdOf({ id }: RunHead, record: StoredStep): string {
   return digestOf(id, record.round === undefined ? '' : `.${record.round}`, idOf(record));
 }
 
+/** The attribute `workflowparent` of a run's calls. */
+export function parentIdOf({ pipeline, key }: { readonly pipeline: string; readonly key: string }): string {
+  return `${pipeline}/${encodeURIComponent(Buffer.from(key).toString())}`;
+}
+
 export function digestOf(...parts: readonly unknown[]): string {
   return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24);
 }

@@ -13,7 +13,7 @@ import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.t
 import { AwaitedPromise, PromiseUse } from './old-rules/awaited.ts';
 import { OpenWaits } from './open-waits.ts';
 import { faultInName } from './options.ts';
-import { byOrder, type Run, type StoredStep } from './run.ts';
+import { byOrder, RUN_MAX, type Run, type StoredStep } from './run.ts';
 import { idOf, labelOf, type StepName } from './run-state.ts';
 import { type Branch, noteAwake, scopes, type Warn } from './scope.ts';
 import { SortedQueue } from './sorted-queue.ts';
@@ -145,6 +145,8 @@ export class Replay {
   readonly #latest = new Map<string, Request>();
   #isRunning = false;
   #continued = 0;
+  /** How many requests `run` has made since it last continued. */
+  #asked = 0;
 
   constructor(run: Run, services: RunServices) {
     this.run = run;
@@ -190,6 +192,7 @@ export class Replay {
 
   /** Takes a request from `run`. @param fault  what is wrong with its arguments */
   add(request: Request, fault: string | null): Promise<never> {
+    this.#breakEndlessLoop(request);
     if (!this.accepts(request)) return NEVER();
     const before = this.#latest.get(request.id);
     const isTwice = before !== undefined && this.open.has(before) && !before.use.hasLost && !before.hasLost;
@@ -205,6 +208,17 @@ export class Replay {
     if (request.kind !== 'emit') this.#setOpen(request, 1);
     this.update(request);
     return request.promise;
+  }
+
+  /** A loop without `await` would block the thread, also after each restart. Only a throw can end it. */
+  #breakEndlessLoop(request: Request): void {
+    // A run that is full has made these requests before, and its undo needs them.
+    if (++this.#asked <= RUN_MAX.steps || !this.#isRunning || this.run.steps.size >= RUN_MAX.steps) return;
+    const fix = 'put await before it, or split the work with call';
+    this.misuse ??= new UnsupportedError(
+      `${labelOf(request)} does not fit, because a run holds at most ${RUN_MAX.steps} steps: ${fix}`,
+    );
+    throw this.misuse;
   }
 
   /** Whether `run` itself is calling, and may still ask for something. @throws UsageError inside a step */
@@ -237,6 +251,11 @@ export class Replay {
   async lose(request: Request): Promise<void> {
     const before = request.hasLost ? request.settle : undefined;
     request.hasLost = true;
+    request.use.onAwait = () => {
+      if (scopes.getStore()?.branches?.some(({ hasLost }) => hasLost)) return;
+      const why = 'its branch has lost a race. To await it again, call it before that race';
+      this.services.warn('lost promise', `${labelOf(request)} never settles, because ${why}`);
+    };
     this.update(request);
     if (request.record === undefined) return this.#setOpen(request, -1);
     await new Promise<void>((resolve) => {
@@ -345,6 +364,7 @@ export class Replay {
   /** Resolves when `run` can go no further: a tick that a microtask requests comes after all other microtasks. */
   async #continue(act: () => void): Promise<void> {
     this.#isRunning = true;
+    this.#asked = 0;
     noteAwake(this.services.warn);
     act();
     await new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));

@@ -18,7 +18,7 @@ import {
   USAGE_CODE,
   UsageError,
 } from './errors.ts';
-import { callIdOf, causeIn, digestOf } from './ids.ts';
+import { callIdOf, causeIn, digestOf, parentIdOf } from './ids.ts';
 import { faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
@@ -136,7 +136,7 @@ export class Call extends Send {
     if (record.task !== undefined) return run.redriveTask(record, isSame);
     record.sent = sent;
     if (!isSame) record.isCorrected = true;
-    const { workflow, pipeline: caller, key } = this.replay.services;
+    const { workflow } = this.replay.services;
     const { cancelWith, timeoutMs, pipeline, onExhausted = workflow.retry.onExhausted } = this.options;
     const { partitionkey = this.event.subject } = this.event;
     const round = record.round === undefined ? '' : `.${record.round}`;
@@ -145,7 +145,7 @@ export class Call extends Send {
       workflowstep: callIdOf(run.head, record),
       workflowcall: (record.round ?? record.repeat) === undefined ? 'first' : 'retry',
       ...(record.isCorrected && { workflowcorrected: 'true' }),
-      workflowparent: `${caller}/${encodeURIComponent(Buffer.from(key).toString())}`,
+      workflowparent: parentIdOf(this.replay.services),
     };
     if (cancelWith !== undefined && partitionkey !== undefined) {
       const withdraws = event.workflowstep + (run.head.cause ?? '');

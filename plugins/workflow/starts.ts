@@ -15,7 +15,7 @@ import { type CloudEvent, type Handling, RequestError } from '../../core/hooks/i
 import { cancelText } from './commands.ts';
 import { keepEvent, storedAtMsOf, takeEarlyCancel } from './early-events.ts';
 import { noReplyError } from './errors.ts';
-import { digestOf, idsOfRun } from './ids.ts';
+import { digestOf, idsOfRun, parentIdOf } from './ids.ts';
 import { type BegunJobs, isExhaustedJob, requeueJob } from './job-rules.ts';
 import { keepOutcome } from './results.ts';
 import type { NewStart, Run, StoredEvent } from './run.ts';
@@ -28,6 +28,7 @@ const STARTS_MAX = 100;
 /** How many events can wait for the key's next run. They must fit into one commit. */
 const NEXT_EVENTS_MAX = 20;
 const OTHER_DATA = 'the key already has a run with other data';
+const OWN_KEY = 'the run waits for itself: give its call another partitionkey';
 
 /** @throws UsageError if the event does not match `input` */
 export async function recordStart(turn: Turn, event: CloudEvent, call: Handling, jobs: BegunJobs): Promise<void> {
@@ -57,11 +58,13 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
     return join(turn, event, caller);
   }
   const start = { ...(await checked(turn, event, call)), number: ++head.order };
+  if (next !== undefined) warnIfReplaced(turn, next, next.callers, event);
   if (!hasEnded(head) && (next !== undefined || jobs.mayHaveBegun(key, run))) {
     const { number, dueAtMs, callers } = next ?? start;
     remember(run, event, number);
     return setNext(turn, { ...start, number, dueAtMs, callers }, caller);
   }
+  if (!hasEnded(head)) warnIfReplaced(turn, run, head.callers, event);
   remember(run, event, hasEnded(head) ? start.number : head.number);
   if (hasEnded(head)) replace(turn, start);
   else {
@@ -159,8 +162,21 @@ function join(
       'other data',
       `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`,
     );
+  if (event.workflowparent === parentIdOf(turn.cached.services) && !hasEnded(run.head)) {
+    if (run.isVersioned) return void turn.replies.push({ to: caller, error: noReplyError(OWN_KEY) });
+    turn.cached.services.warn('own key', OWN_KEY);
+  }
   if (isRetry) turn.retry();
   addCaller(turn, run.head.callers, caller);
+}
+
+/** A job's latest start wins. That suits a page to index, but not callers who each expect their own work. */
+function warnIfReplaced(turn: Turn, old: Pick<Run, 'start'>, callers: readonly string[], event: CloudEvent): void {
+  if (callers.length === 0 || hasSameData(old, event)) return;
+  const parent = old.start?.event.workflowparent;
+  const who = parent === undefined ? 'a request' : `the run ${parent}`;
+  const text = `a later start has replaced the job's data, so ${who} gets the result for the new data`;
+  turn.cached.services.warn('replaced', `${text}. If each start must run, give each its own key`);
 }
 
 function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boolean {

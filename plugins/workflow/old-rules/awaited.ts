@@ -26,6 +26,7 @@ export class PromiseUse {
   losses = 0;
   /** How many of its `then` chains are not awaited. Their callbacks may still resolve another promise. */
   looseEnds = 0;
+  onAwait: (() => void) | undefined;
 
   /** Whether the promise has lost a race. It becomes false when `run` awaits the promise again. */
   get hasLost(): boolean {
@@ -45,6 +46,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
         if (#use in this && this.#use !== undefined) {
           this.#use.isAwaited = true;
           this.#use.awaits += 1;
+          this.#use.onAwait?.();
           this.#extend();
         }
         return Promise;

@@ -1,0 +1,73 @@
+/** Mistakes that are easy to make, and must be neither silent nor endless. */
+
+import { defineJob, defineWorkflow, type FullContext, runsOf } from '../../../../plugins/workflow/index.ts';
+import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { assert, suite } from '../../../support/suite.ts';
+
+const t = suite('plugins/workflow, mistakes');
+let topology: TestTopology;
+t.after.each(() => topology.close());
+
+const job = defineJob({
+  name: 'job',
+  run: ({ data }, { signal }) => topology.clock.wait(1000, signal).then(() => Number(data)),
+});
+const log = () => topology.lines.join('\n');
+
+async function start(run: (context: FullContext) => Promise<unknown>) {
+  const flow = defineWorkflow({ name: 'flow', version: 1, run: (_, context) => run(context) });
+  topology = await testTopology({ propagator: 'log', handlers: [flow, job] });
+  const runs = runsOf(topology, flow);
+  await runs.start(undefined, { key: 'k/é' });
+  await topology.advance(5000);
+  return runs;
+}
+
+t('a loop without await is broken off, and its run is held even if it catches that', async () => {
+  let rounds = 0;
+  const runs = await start(async ({ step }) => {
+    try {
+      for (rounds = 0; rounds < 60_000; rounds++) void step('poll', () => 1);
+    } catch {}
+  });
+  assert.equal([rounds, (await runs.get('k/é'))?.status], [50_000, 'held']);
+});
+
+t('a run that calls itself is held, and continues after the fix', async () => {
+  let child = 'k/é';
+  const runs = await start(async ({ key, call }) =>
+    key === 'child' ? 7 : await call('next', 'flow', { type: 'start', partitionkey: child }),
+  );
+  const run = await runs.get('k/é');
+  assert.match(`${run?.status} ${run?.error}`, /^held .*waits for itself/);
+  child = 'child';
+  await runs.retry('k/é');
+  assert.is(await runs.result('k/é'), 7);
+});
+
+for (const isShared of [false, true])
+  t(
+    `a wait that several races use ${isShared ? 'may begin before them' : 'warns if it began in a loser'}`,
+    async () => {
+      await start(async ({ race, waitFor, sleep }) => {
+        let hook = isShared ? waitFor('hook') : undefined;
+        for (const name of ['a', 'b'])
+          await race({ hook: () => (hook ??= waitFor('hook')), late: () => sleep(name, 1000) });
+      });
+      assert.is(/waitFor "hook" never settles/.test(log()), !isShared);
+    },
+  );
+
+for (const gapMs of [0, 100])
+  for (const last of [2, 3])
+    t(`calls with 2 and ${last} to a job that ${gapMs > 0 ? 'runs' : 'waits'} warn only of other data`, async () => {
+      await start(({ map, call, sleep }) =>
+        map(gapMs > 0 ? [1, 2, last] : [2, last], async (data, at) => {
+          await sleep(`gap ${at}`, at * gapMs);
+          await call(`job ${at}`, 'job', { type: 'start', partitionkey: 'j', data, workflowdelayms: 10 });
+        }),
+      );
+      assert.is(/run "j": .*result for the new data/.test(log()), last === 3);
+    });
+
+t.run();
