@@ -257,4 +257,37 @@ t(
   },
 );
 
+t('erased unread events stay skipped in the next process, which then removes the marks', async () => {
+  await a.pause('chat');
+  // The pull that began before the pause takes one of these.
+  await a.publish('chat', eventsOf('first', 'said'));
+  for (const tenant of ['by-prefix', 'by-list', 'kept']) await a.publish('chat', eventsOf(tenant, 'said'));
+  await a.erase({ prefix: 'by-prefix/' });
+  await a.erase([...range(5000, String), ...keysOf('by-list')]);
+  await a.publish('chat', { type: 'said', partitionkey: 'by-prefix/later' });
+  await a.stop();
+  a = appOf('c');
+  await a.resume('chat');
+  await send('who');
+  await eventually(async () => (await statesOf(a, 'kept')).length === 12, PATIENCE);
+  await eventually(async () => (await a.stateOf('chat', 'by-prefix/later')) === 1, PATIENCE);
+  const left = [...(await statesOf(a, 'by-prefix')), ...(await statesOf(a, 'by-list'))];
+  assert.equal(
+    left.map(({ key }) => key),
+    ['by-prefix/later'],
+  );
+
+  const reader = await (await server.eventLog()).reader('chat.state');
+  const notes = new Map<string, unknown>();
+  await eventually(async () => {
+    const { events } = await reader.read(0, 0, 1 << 26);
+    for (const { event } of events)
+      if (event.partitionkey?.includes('/erased/')) notes.set(event.partitionkey, event.data);
+    return notes.size > 0 && [...notes.values()].every((text) => text === undefined);
+  }, PATIENCE);
+  const { events } = await reader.read(0, 0, 1 << 26);
+  const marks = events.filter(({ event }) => notes.has(event.partitionkey ?? ''));
+  assert.ok(marks.every(({ event }) => !/by-(list|prefix)/.test(`${event.partitionkey} ${event.data}`)));
+});
+
 t.run();

@@ -362,7 +362,7 @@ export class Committer implements Commits {
       signal.throwIfAborted();
       this.#areNotesInMemory = true;
       seams.log.warn(
-        `a restart loses cancels, earlier replies and the timeline, because topic ${store.topic.name} cannot be created: ${String(error)}`,
+        `a restart loses cancels, the marks of erases, earlier replies and the timeline, because topic ${store.topic.name} cannot be created: ${String(error)}`,
       );
       return false;
     }

@@ -16,6 +16,7 @@ import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
 import { partitionOfKey } from '../../../../../core/events/envelope/partitioner.ts';
+import { ERASE_NOTES } from '../../../../../core/events/erase/erase-marks.ts';
 import { deliveryFor } from '../../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../../core/events/results/reply.ts';
 import { CANCEL_NOTES } from '../../../../../core/events/scheduling/cancel-marks.ts';
@@ -160,10 +161,15 @@ export class Intake {
     });
     const onLoaded = (): void => {
       // The delayed events that marks cover could not be found during a rebuild.
-      this.#mayHaveRedrives ||= scheduler.marks.size > 0;
+      this.#mayHaveRedrives ||= scheduler.marks.size > 0 || !this.gate.marks.isEmpty;
       if (this.#load() === null) onChange();
     };
-    store.listen({ onLoaded });
+    store.listen({
+      onLoaded,
+      onRecord: (record) => {
+        if (record.type === 'note') this.gate.marks.apply(record);
+      },
+    });
     this.#sharedHomes = this.#makeHomes();
   }
 
@@ -186,6 +192,7 @@ export class Intake {
       onEmptying: () => {
         // Their partitions will remove the marks of cancels as soon as they run.
         for (const { text } of store.notes(CANCEL_NOTES)) this.scheduler.marks.add(JSON.parse(text));
+        this.gate.marks.load(store.notes(ERASE_NOTES));
         this.#onEmptying();
         this.pullIfRoom();
       },
@@ -452,7 +459,7 @@ export class Intake {
   }
 
   /** The partitions that this member has. */
-  get #partitions(): readonly number[] {
+  get partitions(): readonly number[] {
     if (this.subscription.hasAssignments) return [...this.#loaded.keys()];
     return Array.from({ length: this.topic.propagator.partitionCount() ?? 1 }, (_, partition) => partition);
   }
@@ -462,7 +469,7 @@ export class Intake {
    * @param ends  by partition. Null asks the propagator
    */
   async dropUnread(keys: KeyMatcher, ends: readonly number[] | null): Promise<void> {
-    const asked = this.#partitions.map(async (partition) => {
+    const asked = this.partitions.map(async (partition) => {
       const { next = 0, end = 0 } = this.subscription.hasOffsets ? await this.subscription.offsetsOf(partition) : {};
       const isBehind = next < (ends?.[partition] ?? end) || this.#arriving.some((one) => one.partition === partition);
       return isBehind ? [[partition, ends?.[partition] ?? end] as const] : [];
@@ -519,6 +526,7 @@ export class Intake {
       signal.throwIfAborted();
       const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments().get(one) === its));
       const marks = store.notes(CANCEL_NOTES);
+      this.gate.marks.load(store.notes(ERASE_NOTES));
       const restore = this.feed.prepare((home) => this.partitionOf(home, arrived));
       this.#wasLoaded = true;
       this.loads += 1;
@@ -535,7 +543,11 @@ export class Intake {
   async #loadRedriven(): Promise<void> {
     const { store } = this;
     this.#mayHaveRedrives = false;
-    this.#takeMarks(await store.query(() => store.notes(CANCEL_NOTES)), () => {});
+    const cancels = await store.query(() => {
+      this.gate.marks.load(store.notes(ERASE_NOTES));
+      return store.notes(CANCEL_NOTES);
+    });
+    this.#takeMarks(cancels, () => {});
     // A start comes here before it has partitions. The event log assigns them after it has read the position notes.
     if (this.subscription.positions !== null) await raceAbort(this.subscription.joined(), this.#closing.signal);
   }

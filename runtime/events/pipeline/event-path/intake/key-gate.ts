@@ -5,8 +5,10 @@
  *     open ──close──▶ a pull that has such a key waits ──open(ends)──▶ drops the key's events below the ends
  */
 
+import { createHash } from 'node:crypto';
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
+import { EraseMarks } from '../../../../../core/events/erase/erase-marks.ts';
 
 interface Backlog {
   readonly keys: KeyMatcher;
@@ -15,6 +17,8 @@ interface Backlog {
 }
 
 export class KeyGate {
+  /** What the store knows of erases, also of those by other or earlier processes. */
+  readonly marks = new EraseMarks((text) => createHash('sha256').update(text).digest().toString('base64', 0, 12));
   #closed: { readonly keys: KeyMatcher; readonly opened: Promise<void>; open(): void } | null = null;
   readonly #passing = new Set<Promise<void>>();
   #backlogs: readonly Backlog[] = [];
@@ -56,12 +60,12 @@ export class KeyGate {
   }
 
   split(deliveries: readonly Delivery[]): Record<'kept' | 'erased', readonly Delivery[]> {
-    if (this.#backlogs.length === 0) return { kept: deliveries, erased: [] };
+    if (this.#backlogs.length === 0 && this.marks.isEmpty) return { kept: deliveries, erased: [] };
     const [kept, erased]: [Delivery[], Delivery[]] = [[], []];
     for (const delivery of deliveries) {
       const { key, partition, offset } = delivery;
       const isErased = this.#backlogs.some(({ keys, ends }) => keys.has(key) && offset < (ends.get(partition) ?? 0));
-      (isErased ? erased : kept).push(delivery);
+      (isErased || this.marks.cover(delivery) ? erased : kept).push(delivery);
       for (const { ends } of this.#backlogs)
         if (offset + 1 >= (ends.get(partition) ?? Infinity)) ends.delete(partition);
     }

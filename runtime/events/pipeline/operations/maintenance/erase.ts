@@ -190,6 +190,7 @@ export class Erasure {
         for (const { letters } of this.#pipelines) letters.erase(this.#keys);
         await this.#wait(Promise.resolve(role?.untilAllForgot?.()));
         if (this.#isLeader) await this.#writeTombstones();
+        await this.#wait(Promise.all(this.#sinks.map(({ erasedUnread }) => erasedUnread.mark(this.#keys))));
       }
       const ends = intent.ends ?? (await this.#localEnds());
       local.writeIntent({ ...intent, ends });
@@ -396,7 +397,7 @@ export class Erasure {
         ? 'it gets tombstones, and keeps the records until compaction'
         : 'it keeps the records';
       const isRead = this.#configs.some((one) => isReader(one) && one.topic === topic);
-      const unread = isRead ? '. Unread ones are skipped only until the next restart' : '';
+      const unread = isRead ? '. Unread ones are skipped, but a seek can bring them back' : '';
       return { kind: 'external', detail: `topic ${topic} is external: ${until}${unread}` };
     });
     if (others.length > 0) left.push({ kind: 'topics', detail: `these topics are not covered: ${others.join(', ')}` });

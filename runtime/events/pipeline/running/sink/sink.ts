@@ -49,6 +49,7 @@ import type { Limiters } from '../../event-path/limiters.ts';
 import type { TimelineWriter } from '../../event-path/timeline-writer.ts';
 import { Cancels } from '../../key-features/cancels.ts';
 import { eraseInSink } from '../../key-features/erase-in-sink.ts';
+import { ErasedUnread } from '../../key-features/erased-unread.ts';
 import { KeyEntries } from '../../key-features/key-entries.ts';
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { StoredReplies } from '../../key-features/task-requests/stored-replies.ts';
@@ -124,6 +125,7 @@ export class Sink implements IntakeReader {
   readonly requests: TaskRequests | null;
   readonly replies: StoredReplies;
   readonly work: WorkMeter;
+  readonly erasedUnread: ErasedUnread;
   isPaused = false;
   #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -201,6 +203,7 @@ export class Sink implements IntakeReader {
     });
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
+    this.erasedUnread = new ErasedUnread({ intake, commits: this.#committer, seams, isRunning, onChange });
     this.#executor = this.#newExecutor(onChange);
     this.#monitor = new FlowMonitor({
       flow: this,
@@ -695,6 +698,7 @@ export class Sink implements IntakeReader {
       // Clean up, and make room.
       { step: () => this.#followLoads() },
       this.#cancels,
+      this.erasedUnread,
       { step: (now, pass) => this.#makeRoom(now, pass), waitMs: (_, pass) => (pass.isBlocked ? STUCK_MS : null) },
       // Commit, and pull. At an `indexMs` of 0, the committer is already working on it.
       { step: (_, pass) => this.#commit(pass), waitMs: (_, pass) => pass.indexMs || null },

@@ -1,0 +1,43 @@
+/** What the marks of an erase cover, and when they go. */
+
+import { KeySelection } from '../../../../../core/events/envelope/key-selection.ts';
+import { EraseMarks } from '../../../../../core/events/erase/erase-marks.ts';
+import { assert, suite } from '../../../../support/suite.ts';
+import { unchecked } from '../../../../support/unchecked.ts';
+
+const t = suite('erase marks');
+
+const END = { topic: 'jobs', topicId: 'first', partition: 0, end: 10, atMs: 1000 };
+
+function newMarks(): EraseMarks {
+  const marks = new EraseMarks((text) => text);
+  marks.load(marks.notesOf('1', new KeySelection({ keys: [], prefix: 'acme/' }), [END, { ...END, partition: 1 }]));
+  return marks;
+}
+
+t('they cover the events below the ends, or the earlier ones once the topic has moved', () => {
+  const covers = (changed: object) => newMarks().cover(unchecked({ ...END, key: 'acme/1', offset: 9, ...changed }));
+  assert.equal([{}, { topicId: 'second', offset: 50, timeMs: 999 }].map(covers), [true, true]);
+  assert.equal(
+    [{ offset: 10 }, { key: 'acme' }, { key: null }, { partition: 2 }, { topicId: 'second', timeMs: 1001 }].filter(
+      covers,
+    ),
+    [],
+  );
+});
+
+t('the hashes stay until the owner of every partition has removed its end', () => {
+  const marks = newMarks();
+  const sweep = (partition: number, unsettled: number): string => {
+    const removals = marks.passed([{ ...END, partition, unsettled, end: 20 }]);
+    for (const removal of removals) marks.apply(removal);
+    return removals.map(({ name }) => name).join();
+  };
+  assert.equal(
+    [sweep(0, 9), sweep(0, 10), sweep(0, 10), sweep(1, 10), sweep(1, 10), sweep(0, 10)],
+    ['', 'erased/1/end/0', '', 'erased/1/end/1', '', 'erased/1/keys/0'],
+  );
+  assert.ok(marks.isEmpty);
+});
+
+t.run();
