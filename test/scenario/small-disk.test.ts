@@ -3,7 +3,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from 'threadkeeper/plugin';
-import { defineWorkflow } from 'threadkeeper/workflow';
+import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { formatStatus } from '../../runtime/app/cli/status.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
@@ -252,6 +252,86 @@ t('results that do not fit wait without an attempt, and hold up no erase', async
   for (const key of ['k1', 'k2'])
     await eventually(async () => propertiesOf(await runtime.stateOf('flow', key)).result === 2_000_000);
   assert.equal([ends.length, await runtime.stateOf('flow', 'k0')], [3, undefined]);
+});
+
+for (const kind of ['write', 'checkpoint'] as const)
+  t(`a ${kind} that does not fit waits, says why, holds up no erase, and its timeout costs no attempt`, async () => {
+    const signals: AbortSignal[] = [];
+    const job = defineJob({
+      name: 'job',
+      attempts: 1,
+      timeoutMs: 3000,
+      async run(_, context) {
+        if (level === 'ok') return context.attempt;
+        signals.push(context.signal);
+        await context[kind]('x'.repeat(1_000_000));
+        return await context.checkpoint(1).then(() => 0);
+      },
+    });
+    const runtime = await begin({ pipelines: [{ name: 'job', topic: 'job', handler: job }] });
+    const jobs = runsOf(runtime, job);
+    await jobs.pause();
+    for (const key of ['a', 'b']) {
+      await jobs.start({}, { key });
+      await eventually(() => jobs.get(key));
+    }
+    await reach(runtime, 'tight');
+    await jobs.resume();
+    await eventually(() => lines.some((line) => line.includes('key "a" waits for space')));
+    await runtime.erase('a');
+    await eventually(() => signals[1]?.aborted && statusOf(runtime, 'job')?.stall?.detail.includes('disk is full'));
+    assert.ok(bytesIn(join(directory.path, 'data/events/job.state')) < 1_000_000);
+    await reach(runtime, 'ok');
+    assert.is(await jobs.result('b'), 1);
+  });
+
+t('dead letters that do not fit wait, say why, and hold up no erase', async () => {
+  const fails: (() => void)[] = [];
+  const handle = async () => {
+    if (fails.length < 3) await new Promise<void>((resolve) => fails.push(resolve));
+    throw new Error('no');
+  };
+  const use = defineHandler({ name: 'bad', state: true, create: () => ({ handle }) });
+  const runtime = await begin({
+    pipelines: [{ name: 'bad', topic: 'in', handler: { use, concurrency: 3, retry: { attempts: 1 } } }],
+  });
+  for (const partitionkey of ['a', 'b', 'c'])
+    await runtime.publish('in', { type: 'large', partitionkey, data: 'x'.repeat(500_000) });
+  await eventually(() => fails.length === 3);
+  await reach(runtime, 'critical');
+  for (const fail of fails) fail();
+  await eventually(() => lines.some((line) => line.includes('no room for its result')));
+  await eventually(() => statusOf(runtime, 'bad')?.stall?.detail.includes('disk is full'));
+  await runtime.erase('a');
+  assert.is(statusOf(runtime, 'bad')?.deadLetters, 0);
+  await reach(runtime, 'ok');
+  await eventually(() => statusOf(runtime, 'bad')?.deadLetters === 2);
+});
+
+t('a reload and a stop name a result that waits for space, and the job runs again as the same attempt', async () => {
+  const attempts: number[] = [];
+  const job = defineJob({
+    name: 'job',
+    async run(_, { attempt }) {
+      if (attempts.push(attempt) === 1) await reach(runtime, 'tight');
+      return 'x'.repeat(1_000_000);
+    },
+  });
+  const config = { pipelines: [{ name: 'job', topic: 'job', handler: { use: job, stopTimeoutMs: 200 } }] };
+  const runtime: Runtime = await begin(config);
+  const { key } = await runsOf(runtime, job).start({});
+  await eventually(() => lines.some((line) => line.includes('no room for its result')));
+  const pipelines = runtime.pipelines.config.pipelines.map((one) => ({
+    ...one,
+    handler: one.handler && { ...one.handler, timeoutMs: 77_000 },
+  }));
+  const wanted = { ...runtime.pipelines.config, pipelines };
+  await assert.rejects(runtime.pipelines.reload({ wanted }), /not stored, and the disk is full/);
+  await runtime.stop();
+  assert.match(lines.join('\n'), /may run again.*1 tasks are not stored, and the disk is full/);
+  level = 'ok';
+  await runsOf(await begin(config), job).result(key);
+  assert.equal(attempts, [1, 1]);
 });
 
 for (const [setting, state] of Object.entries({ storeDir: 'full', dataLogDir: 'low' }))

@@ -98,7 +98,7 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
   if (disk?.problem != null) {
     const advice = `Free up space. ${disk.largest.map((part) => `${partText(part).replace(/^./, (first) => first.toUpperCase())}.`).join(' ')}`;
     findings.push(
-      disk.state === 'full' ? bad('Disk full', disk.problem, advice) : warn('Disk low', disk.problem, advice),
+      disk.state === 'full' ? bad('Events refused', disk.problem, advice) : warn('Disk low', disk.problem, advice),
     );
   }
   if (backup !== undefined && (backup.problem !== null || backup.isLate)) {

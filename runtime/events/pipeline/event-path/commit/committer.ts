@@ -260,7 +260,8 @@ export class Committer implements Commits {
 
   #refuse(commit: Commit, error: unknown): void {
     const { seams, signal, letters, step, listener } = this.#options;
-    if (error instanceof NoRoomError && !isRetried(commit)) {
+    // A dead letter cannot wait here: an erase waits for the commits of its keys' events.
+    if (error instanceof NoRoomError && commit.type !== 'records') {
       this.#causes.warn('a call runs again once there is space', { ...step, message: error.message });
       return listener().onDiscarded(this.#undo(commit));
     }

@@ -41,6 +41,8 @@ import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
 
 /** About so many recent calls make the mean duration. */
 const MEAN_CALLS = 16;
+const ATTEMPT_OVER = 'this attempt of the task is over, so it can store nothing';
+const NO_ROOM = 'the disk has no room for chunks or checkpoints';
 
 /** `interrupted`: by a stop, a reload or a handover. `revoked`: its partition has moved, or its key is erased. */
 type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
@@ -51,6 +53,8 @@ interface Attempt {
   readonly startedMs: number;
   readonly startedElapsedMs: number;
   isRunning: boolean;
+  /** Then a timeout is not the task's fault. */
+  hasWaitedForDisk: boolean;
   abortedBy: AbortCause | null;
   /** Lets the suspects of other pipelines run. */
   readonly release: (() => void) | undefined;
@@ -68,6 +72,8 @@ interface TaskAttemptsOptions {
   readonly outcomes: TaskOutcomes;
   readonly lingering: LingeringCalls;
   readonly seams: Seams;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
   /** The task is no longer busy, and has no outcome. */
   readonly onFree: (task: StoredTask) => void;
   readonly onChange: () => void;
@@ -93,6 +99,9 @@ export class TaskAttempts {
   /** By ref: how many of its updates are not committed. */
   readonly #updates = new Map<string, number>();
   readonly #updating = new Set<{ readonly task: StoredTask }>();
+  /** Each releases the disk space of a write. The disk outlives the sink, whose last commits may never settle. */
+  readonly #claims = new Set<() => void>();
+  #waitingWrites = 0;
   #lastCallId = 0;
   #lastRetried: StoredTask | null = null;
 
@@ -100,6 +109,10 @@ export class TaskAttempts {
     this.#options = options;
     this.#causes = new CauseLog(options.seams.log);
     options.sent.onEnd = (callId, end) => this.#end(this.#byCall.get(callId), end);
+    options.signal.addEventListener('abort', () => {
+      for (const release of this.#claims) release();
+      this.#claims.clear();
+    });
   }
 
   get size(): number {
@@ -213,6 +226,7 @@ export class TaskAttempts {
       startedMs: wallMs,
       startedElapsedMs: elapsedMs,
       isRunning: false,
+      hasWaitedForDisk: false,
       abortedBy: null,
       release: solo?.release,
     };
@@ -246,15 +260,42 @@ export class TaskAttempts {
     if (attempt.isRunning) this.#unsent.delete(attempt);
   }
 
-  /** Commits something for a running attempt, before its end. The sink has to act afterwards. @throws Error if that is refused */
-  async write(callId: number, write: Omit<TaskWrite, 'isRetried'>): Promise<void> {
+  /** Commits something for a running attempt, before its end, once the disk has room (E383). @throws Error if that is refused */
+  async write(callId: number, bytes: number, write: Omit<TaskWrite, 'isRetried'>): Promise<void> {
+    const { intake, records, signal, onChange } = this.#options;
+    const disk = intake.topic.propagator.diskGate;
     const attempt = this.#byCall.get(callId);
-    if (attempt === undefined || attempt.abortedBy === 'revoked')
-      throw new Error('this attempt of the task is over, so it can store nothing');
-    const isApplied = await new Promise((resolve) =>
-      this.#options.records.write(attempt.task, { ...write, isRetried: false }, resolve),
-    );
+    if (attempt === undefined || attempt.abortedBy === 'revoked') throw new Error(ATTEMPT_OVER);
+    while (disk && disk.freeBytes < SMALL_DISK_BYTES && !disk.fits(bytes, intake.store.mirror.unsavedBytes))
+      await this.#waitForDisk(attempt);
+    // Now, because the writes of many tasks gather for one commit.
+    const release = signal.aborted ? undefined : disk?.claim(bytes);
+    if (release !== undefined) this.#claims.add(release);
+    const isApplied = await new Promise((resolve) => {
+      records.write(attempt.task, { ...write, isRetried: false }, resolve);
+      onChange();
+    });
+    if (release !== undefined && this.#claims.delete(release)) release();
     if (!isApplied) throw new Error('nothing was stored: the task has moved or is erased, or the log has the cause');
+  }
+
+  async #waitForDisk(attempt: Attempt): Promise<void> {
+    const { seams, signal, step } = this.#options;
+    if (!attempt.hasWaitedForDisk)
+      this.#causes.warn(`${describe(attempt.task)} waits for space`, { ...step, message: NO_ROOM });
+    attempt.hasWaitedForDisk = true;
+    this.#waitingWrites += 1;
+    try {
+      await seams.clock.wait(DISK_HOLD_MS, signal);
+    } finally {
+      this.#waitingWrites -= 1;
+    }
+    if (attempt.abortedBy !== null || !this.#byCall.has(attempt.callId)) throw new Error(ATTEMPT_OVER);
+  }
+
+  /** Why running tasks wait for the disk; null if none does. */
+  get writeProblem(): string | null {
+    return this.#waitingWrites > 0 ? NO_ROOM : null;
   }
 
   /** Aborts the task's attempt if its committed record says so. */
@@ -302,8 +343,10 @@ export class TaskAttempts {
   }
 
   /** The call may have returned while its abort was on the way. The abort counts. */
-  #end(attempt: Attempt | undefined, end: AttemptEnd): void {
+  #end(attempt: Attempt | undefined, given: AttemptEnd): void {
     if (attempt === undefined) return;
+    const isExcused = attempt.hasWaitedForDisk && given.type === 'failed' && given.error.code === 'timeout';
+    const end: AttemptEnd = isExcused ? { type: 'interrupted' } : given;
     const { queue, retry, seams, onFree } = this.#options;
     const { task, abortedBy } = attempt;
     this.#byCall.delete(attempt.callId);

@@ -133,13 +133,10 @@ export class Tasks implements LeavingTasks {
   }
 
   #serveWrites(): void {
-    const { main, onChange } = this.#options;
+    const { main } = this.#options;
     const { streams } = this.#records;
-    const store = (callId: number, text: string, add: TaskWrite['add']): Promise<void> => {
-      const stored = this.attempts.write(callId, { count: 3 + valueRecordsOf(text.length), add });
-      onChange();
-      return stored;
-    };
+    const store = (callId: number, text: string, add: TaskWrite['add']): Promise<void> =>
+      this.attempts.write(callId, text.length, { count: 3 + valueRecordsOf(text.length), add });
     main.serve(CHECKPOINT, ({ callId, text, kept }) =>
       store(callId, text, (task, draft) => {
         this.#records.setCheckpoint(task, text, draft);

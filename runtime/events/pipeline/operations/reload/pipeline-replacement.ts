@@ -97,7 +97,8 @@ export class PipelineReplacement {
     const stopLate = AbortSignal.timeout(this.#old?.config.handling.stopTimeoutMs ?? 0);
     if (await pipeline.removeSink(late, sharedSignal(tasksLate, stopLate))) return;
     this.#oldIntake = null;
-    throw new Error(`pipeline ${name}: its handler did not finish in time`);
+    const cause = pipeline.unstoredOutcomes;
+    throw new Error(`pipeline ${name}: its handler did not finish in time${cause === null ? '' : `: ${cause}`}`);
   }
 
   /** Creates the new stages. @throws PluginError, Error; `restoreOld` closes what was created */

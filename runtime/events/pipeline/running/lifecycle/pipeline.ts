@@ -335,7 +335,17 @@ export class Pipeline {
     return isInTime || unfinished === 0;
   }
 
+  /** Null unless tasks have ended whose outcomes are only in memory. */
+  get unstoredOutcomes(): string | null {
+    const count = this.#sink?.tasks?.outcomes.held ?? 0;
+    if (count === 0) return null;
+    const cause = this.#topic.propagator.diskGate?.problemAt('low');
+    return `the outcomes of ${count} tasks are not stored${cause ? `, and ${cause}` : ''}`;
+  }
+
   #reportLeft(sink: Sink): void {
+    const unstored = this.keepsBacklog && this.unstoredOutcomes;
+    if (unstored) this.#log.warn(`tasks that have ended may run again after the next start: ${unstored}`);
     const { inFlight, setAside } = sink;
     const { parked, timers, tasks } = sink.status();
     const lost = tasks === undefined || this.keepsBacklog ? 0 : tasks.running + tasks.waiting + tasks.ended;

@@ -36,6 +36,7 @@ export class DiskHold {
     if (disk === undefined) return null;
     if (this.#sweep?.isRunning && intake.scheduler.isHeld) return disk.problemAt('low') ?? room.problem;
     if (this.#holdsBacklog) return disk.problemAt('tight') ?? room.problem;
+    if (tasks?.attempts.writeProblem) return disk.problemAt('tight') ?? tasks.attempts.writeProblem;
     const holdsTasks = tasks?.attempts.size === 0 && tasks.attempts.diskProblem && taskCountsOf(intake).open > 0;
     return holdsTasks ? disk.problemAt('tight') : null;
   }
