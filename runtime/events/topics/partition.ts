@@ -99,8 +99,9 @@ interface OwnerHandle {
 
 const READ_UNCOMMITTED = 0;
 const READ_COMMITTED = 1;
-/** A special ListOffsets timestamp. */
+/** Special ListOffsets timestamps. */
 const LATEST = -1;
+const EARLIEST = -2;
 
 export class Partition {
   readonly topic: string;
@@ -401,6 +402,12 @@ export class Partition {
   /** Where the written events end, including those that readers cannot see yet. Null once closed. */
   async writtenEnd(): Promise<number | null> {
     return await this.#atOwner(({ link }) => this.#listOffset(link, LATEST, READ_UNCOMMITTED));
+  }
+
+  /** Asks the owner, because `start` follows a removal only with its next report. */
+  async latestStart(): Promise<number> {
+    if (this.highWater === 0) return this.start;
+    return Math.max((await this.#atOwner(({ link }) => this.#listOffset(link, EARLIEST))) ?? 0, this.start);
   }
 
   /** The first offset at or after this time, or else the high-water mark. Null once closed. */

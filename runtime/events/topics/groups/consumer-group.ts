@@ -267,8 +267,8 @@ export class ConsumerGroup {
     await this.#setOffsets(chosen, async (one) => {
       const committed = await this.#committedAt(one, place);
       // No later seek could bring back a waiting event that has left the topic.
-      const keeps = place !== 'end' && one.start > 0;
-      return { ...committed, seek: this.#offsets.nextSeek(one.index), ...(keeps ? { keptBelow: one.start } : {}) };
+      const keptBelow = place === 'end' ? 0 : await one.latestStart();
+      return { ...committed, seek: this.#offsets.nextSeek(one.index), ...(keptBelow > 0 ? { keptBelow } : {}) };
     });
   }
 
