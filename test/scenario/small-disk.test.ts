@@ -321,6 +321,7 @@ t('a reload and a stop name a result that waits for space, and the job runs agai
   const runtime: Runtime = await begin(config);
   const { key } = await runsOf(runtime, job).start({});
   await eventually(() => lines.some((line) => line.includes('no room for its result')));
+  await eventually(() => lines.some((line) => line.includes('it is not moving')));
   const pipelines = runtime.pipelines.config.pipelines.map((one) => ({
     ...one,
     handler: one.handler && { ...one.handler, timeoutMs: 77_000 },
@@ -328,6 +329,7 @@ t('a reload and a stop name a result that waits for space, and the job runs agai
   const wanted = { ...runtime.pipelines.config, pipelines };
   await assert.rejects(runtime.pipelines.reload({ wanted }), /not stored, and the disk is full/);
   await runtime.stop();
+  assert.ok(!lines.join().includes('it moves again'));
   assert.match(lines.join('\n'), /may run again.*1 tasks are not stored, and the disk is full/);
   level = 'ok';
   await runsOf(await begin(config), job).result(key);

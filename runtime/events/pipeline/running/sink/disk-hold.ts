@@ -38,7 +38,7 @@ export class DiskHold {
     if (this.#holdsBacklog) return disk.problemAt('tight') ?? room.problem;
     if (tasks?.attempts.writeProblem) return disk.problemAt('tight') ?? tasks.attempts.writeProblem;
     const holdsTasks = tasks?.attempts.size === 0 && tasks.attempts.diskProblem && taskCountsOf(intake).open > 0;
-    return holdsTasks ? disk.problemAt('tight') : null;
+    return holdsTasks ? disk.problemAt('full') : null;
   }
 
   /** @returns what may start */

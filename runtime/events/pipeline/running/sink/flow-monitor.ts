@@ -16,7 +16,12 @@ const WAITING_SHARE = 0.5;
 const WAITING_MIN_MS = 2;
 
 interface FlowMonitorOptions {
-  readonly flow: { stall(): Stall | null; lateTimers(): LateTimers | null; lag(): Promise<number | null> };
+  readonly flow: {
+    readonly isPaused: boolean;
+    stall(): Stall | null;
+    lateTimers(): LateTimers | null;
+    lag(): Promise<number | null>;
+  };
   readonly runner: HandlerRunner;
   readonly scheduler: Scheduler;
   readonly limits: () => HandlingLimits;
@@ -59,7 +64,8 @@ export class FlowMonitor {
   look(): void {
     const { log } = this.#options.seams;
     const stall = this.#options.flow.stall();
-    if (stall === null && this.#logged !== null) log.warn('it moves again');
+    // A pause or a stop ends the stall, but nothing moves.
+    if (stall === null && this.#logged !== null && !this.#options.flow.isPaused) log.warn('it moves again');
     if (stall === null) this.#logged = null;
     if (stall === null || stall.cause === this.#logged || !this.#isNew(stall.cause)) return;
     this.#logged = stall.cause;
