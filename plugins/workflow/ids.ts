@@ -10,10 +10,12 @@ import { idOf } from './run-state.ts';
 
 export function idsOfRun(pipeline: string, { topic, offset, key, event }: Delivery): Pick<RunHead, 'id' | 'cause'> {
   const emitId = emitIdOf(event, topic);
+  // A call may be sent again after its failed job is forgotten.
+  const id = event.workflowcall === undefined ? event.id : String(event.redriveof ?? event.id);
   // A child takes its id from its parent's call. A copy of that event does not.
-  const ofCall = emitId === event.id ? event.workflowstep : undefined;
+  const ofCall = emitIdOf({ ...event, id }, topic) === id ? event.workflowstep : undefined;
   return {
-    id: digestOf(pipeline, key ?? '', event.source, ofCall ?? event.id),
+    id: digestOf(pipeline, key ?? '', event.source, ofCall ?? id),
     // An event that is emitted again has another time.
     cause: digestOf(emitId ?? event.time ?? offset),
   };

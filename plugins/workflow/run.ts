@@ -132,8 +132,10 @@ export interface StoredStep extends StepRecord, TaskOwner {
   checkpoint?: unknown;
   /** For a call: how often it was sent before with the same idempotency key. */
   repeat?: number | undefined;
-  /** For an open call of a run with a `version`: a digest of what it has sent. Absent before data format 10. */
+  /** For an open call of a run with a `version`: a digest of what it has sent. */
   sent?: string | undefined;
+  /** Likewise, of that event's own id and key, if it has either. */
+  sentAs?: string | undefined;
   /** For a call: a retry has sent another event than the first. */
   isCorrected?: true;
   /** Its `onExhausted` is `throw`. */
@@ -306,7 +308,7 @@ export class Run {
     const order = step.keepsOrder ? step.order : ++this.head.order;
     const isNew = (status !== 'abandoned' && step.kind !== 'emit') || step.hasLost;
     const cleared = { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined };
-    if (step.sent !== undefined) step.sent = undefined;
+    if (step.sent !== undefined) Object.assign(step, { sent: undefined, sentAs: undefined });
     this.head.bytes += sizeOf(fields?.result);
     this.save(Object.assign(step, { status, order, isNew, endedAtMs: this.nowMs }, cleared, fields));
   }

@@ -32,9 +32,9 @@ const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline', 'undo', 'onExhauste
 const FINAL: readonly unknown[] = ['failed', 'cancelled', 'timeout', 'expired'];
 /** A schema has refused the event or the state, as after a deploy. */
 const INVALID: readonly unknown[] = [USAGE_CODE, 'invalid-event', 'invalid-state'];
-/** For a call that an earlier release has sent, without a digest. */
-const SAME_EVENT =
-  '. A retry repeats the same event: to send a corrected one, first discard its dead letter on the web page';
+const OTHER_IDENTITY =
+  'now has another id or key, and so another idempotency key. Make random values in a step. ' +
+  'A retry redrives the old event, unless you discard its dead letter. A failed job starts anew: cancel it under its old key';
 
 export function emit(replay: Replay, name: string, topic: TopicRef, event: EventInit): void {
   const request = new Emit(replay, 'emit', name, topic, event);
@@ -132,13 +132,19 @@ export class Call extends Send {
     record.heldIn = undefined;
     const sent = run.isVersioned ? this.#digest() : undefined;
     const isSame = (record.sent ?? sent) === sent;
-    // A corrected event is sent only once the old one's dead letter is discarded, so that never both are handled.
-    if (record.task !== undefined) return run.redriveTask(record, isSame);
-    record.sent = sent;
+    const { id, partitionkey = this.event.subject } = this.event;
+    const sentAs = sent && (id ?? partitionkey) !== undefined ? digestOf(String(id), String(partitionkey)) : undefined;
+    if (record.task !== undefined) {
+      // The old event may have had its effect, which one with another idempotency key would repeat.
+      const isOther = (record.sentAs ?? sentAs) !== sentAs;
+      if (isOther) this.replay.services.warn('other identity', `${labelOf(this)} ${OTHER_IDENTITY}`);
+      // A corrected event is sent only once the old one's dead letter is discarded, so that never both are handled.
+      return run.redriveTask(record, isSame || isOther);
+    }
+    Object.assign(record, { sent, sentAs });
     if (!isSame) record.isCorrected = true;
     const { workflow } = this.replay.services;
     const { cancelWith, timeoutMs, pipeline, onExhausted = workflow.retry.onExhausted } = this.options;
-    const { partitionkey = this.event.subject } = this.event;
     const round = record.round === undefined ? '' : `.${record.round}`;
     const event = {
       ...this.event,
@@ -203,7 +209,6 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
     (FINAL.includes(error.code) && !isUnanswered) || (name === 'NonRetryableError' && !INVALID.includes(code));
   if (run.isVersioned && !isFinal && !isLate && !record.throwsIfExhausted) {
     if (!isOpen) Object.assign(record, { task: undefined, repeat: (record.repeat ?? 0) + 1 });
-    else if (INVALID.includes(code) && record.sent === undefined) failure.error += SAME_EVENT;
     return error.code === 'discarded' ? void run.save(record) : run.hold(record, failure);
   }
   if (isOpen) run.abortTask(record);

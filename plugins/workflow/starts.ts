@@ -44,7 +44,9 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   }
   if (!workflow.restart) return join(turn, event, caller);
   const known = runOfStart(turn, event);
-  if (known === (head.number ?? 0) && !correctsJob(run, event)) return join(turn, event, caller, head.isJob);
+  // Like a step that is retried with new code, the job keeps its id and its checkpoint.
+  if (correctsJob(run, event)) run.setStart((await checked(turn, event, call)).start);
+  if (known === (head.number ?? 0)) return join(turn, event, caller, head.isJob);
   const { next } = run.extras;
   if (next !== undefined && known === next.number) return setNext(turn, next, caller);
   if (known !== undefined && event.workflowcall !== 'retry')

@@ -261,6 +261,40 @@ t('a corrected call keeps its idempotency key through a restart, and the others 
   assert.equal(failedWork(), []);
 });
 
+for (const [when, hours, checkpointed] of [
+  ['with other data', 1, 7],
+  ['once the job is forgotten', 200, null],
+] as const)
+  t(`a failed job keeps its id if its call is retried ${when}`, async () => {
+    const job = defineJob({
+      name: 'mail',
+      retry: { attempts: 1 },
+      run: ({ data }, call) => call.checkpoint(7).then(() => [flaky(call), data, call.resumed ?? null]),
+    });
+    const mail: Run = ({ call }) => call('mail', 'mail', { type: 'start', partitionkey: 'm', data: isDown });
+    await open(mail, {}, [{ name: 'mail', topic: 'mail', handler: job }]);
+    await send('start');
+    await topology.advance(hours * HOUR);
+    isDown = false;
+    await retry();
+    assert.equal(calls, [calls[0], calls[0]]);
+    assert.equal((await state()).result, ['up', false, checkpointed]);
+  });
+
+for (const name of ['id', 'partitionkey'])
+  t(`a call whose ${name} differs in each replay keeps its idempotency key, until you discard its letter`, async () => {
+    let replays = 0;
+    await open(({ call }) => call('a', 'bank', { ...due, [name]: `${++replays}`, data: replays }));
+    await send('start');
+    await retry();
+    assert.equal(calls, [calls[0], calls[0]]);
+    assert.match(log(), /call "a" now has another id or key/);
+    isDown = false;
+    await topology.redrive('bank', { to: 'out' });
+    await retry();
+    assert.equal([await status(), calls.length, new Set(calls).size], ['done', 3, 2]);
+  });
+
 t('with restart, a start during the held undo of a failed run runs next', async () => {
   const subscribe: Run = async ({ step }, card) => {
     await step('seat', () => {}, { undo: (_, call) => flaky(call) });
