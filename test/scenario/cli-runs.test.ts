@@ -146,6 +146,16 @@ t('--problems also retries the runs that wait for a redrive, and discards only t
   await eventually(async () => (await json('runs count orders --prefix at/')).failed === 1);
 });
 
+t('a retry counts the stuck runs that it leaves out, and does not rewind one that you have cancelled', async () => {
+  await placeStuck('it/1');
+  assert.match((await type('runs retry orders --prefix it/')).stderr, /1 run waits for a redrive.*--problems/);
+  assert.is((await json('runs cancel orders --prefix it/ --yes')).cancelled, 1);
+  await eventually(async () => propertiesOf(await app.stateOf('orders', 'it/1')).undoing === 'cancelled');
+  await output('runs retry orders --prefix it/ --problems');
+  await eventually(async () => (await json('runs count orders --prefix it/')).cancelled === 1);
+  assert.equal(await app.deadLetters('orders'), []);
+});
+
 t('a retry succeeds during a redrive, although it cannot discard its dead letter', async () => {
   await placeStuck('fr/1', 'fr/2', 'no/1');
   const ending = new AbortController();

@@ -42,7 +42,8 @@ export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
     error: typeof message === 'string' ? message.slice(0, ERROR_CHARS_MAX) : null,
     stack: typeof stack === 'string' ? stack : null,
     canRetry: status === 'failed' ? head.version === undefined || head.isJob === true : isOpen && problem !== undefined,
-    canCancel: isOpen && head.undoing === undefined,
+    // Without a `version`, only a cancel keeps a retry from running a failing run again.
+    canCancel: isOpen && (head.undoing === undefined || (head.undoing === 'failed' && head.version === undefined)),
     hasProblem: problem !== undefined,
   };
 }

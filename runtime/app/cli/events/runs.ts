@@ -70,7 +70,9 @@ export async function retryRuns(
       throw new UsageError('choose the runs with --problems, --key, --prefix or --all');
     // Failed runs go first, because a held run may fail after its retry.
     const selections = problems ? [{ prefix, problems }] : ['failed', 'held'].map((status) => ({ prefix, status }));
-    let retried = 0;
+    let [retried, stuck] = [0, 0];
+    for await (const { status } of key || problems ? [] : runsOf(client, pipeline, { prefix, problems: true }))
+      if (status === 'running') stuck += 1;
     try {
       for await (const keys of key ? [[key]] : keysOf(client, pipeline, selections))
         retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
@@ -82,6 +84,10 @@ export async function retryRuns(
       throw new Error(`key ${printable(key)} of ${pipeline} has no failed run that can be retried, and no held one`);
     const text = `retried ${retried} ${retried === 1 ? 'run' : 'runs'} of ${pipeline}`;
     console.log(json ? JSON.stringify({ pipeline, retried }) : text);
+    if (stuck > 0)
+      console.error(
+        `${stuck} ${stuck === 1 ? 'run waits' : 'runs wait'} for a redrive: add --problems to retry those too`,
+      );
     return ExitCode.ok;
   });
 }
