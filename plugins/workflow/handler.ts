@@ -54,6 +54,8 @@ const NOT_AWAITED = 'its run no longer waits for it';
 /** The cached run may be ahead of its commits, or have an outcome that a rebalance has discarded. Only the next turn can tell. */
 const OUT_OF_DATE =
   'this attempt was skipped, because its run has changed: the step starts again if the run still needs it';
+/** How long a job's task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
+const ABORT_WAIT_MS = 5000;
 const WARN_EVERY_MS = 10_000;
 const WARN_KINDS_MAX = 1000;
 /** Tests replay at every turn, which takes time with the square of the steps. */
@@ -163,8 +165,12 @@ export class WorkflowHandler {
       const record = cached.run.stepOf(data);
       const isOver = () => record?.undo === undefined && attempt > (record?.lastAttempt ?? Infinity);
       if (record === undefined) throw skipped(OUT_OF_DATE);
-      if (isOver()) throw skipped(NOT_AWAITED);
       const isJob = record === stepOfJob(cached.run);
+      if (isOver()) {
+        onEnd();
+        if (isJob && record.lastAttempt === 0) await this.#context.clock.wait(ABORT_WAIT_MS, signal);
+        throw skipped(NOT_AWAITED);
+      }
       if (isJob) this.#jobs.onBegin(key);
       if (isJob) void warnOfOldData(cached, this.#createdMs);
       const step = await cached.alone(() => {
@@ -298,7 +304,7 @@ export class WorkflowHandler {
     if (record === undefined) return;
     if (record.undo !== undefined) return endUndo(run, record, outcome);
     if (record.kind === 'call') endCall(run, record, outcome);
-    else endStep(run, record, record === stepOfJob(run) ? this.#jobs.onOutcome(run, outcome) : outcome);
+    else endStep(run, record, record === stepOfJob(run) ? this.#jobs.onOutcome(run, record, outcome) : outcome);
     const request = replay?.requests.get(idOf(record));
     if (request !== undefined) replay?.update(request);
   }

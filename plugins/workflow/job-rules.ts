@@ -7,6 +7,7 @@ import { messageOf, propertiesOf } from './errors.ts';
 import type { Run, RunHead, StoredStep } from './run.ts';
 import { idOf } from './run-state.ts';
 import { skipped } from './step.ts';
+import { stopAfter } from './stop.ts';
 import { check } from './values.ts';
 
 export const JOB_STEP = 'run';
@@ -32,11 +33,14 @@ export function resetJob(run: Run): void {
   delete run.head.consumed;
 }
 
-/** A task keeps the priority and the attempts that it was queued with, so a start that changes them needs a new task. */
+/**
+ * A task keeps the priority and the attempts that it was queued with, so a start that changes them needs a new task. This only aborts
+ * the old one. Its outcome starts the new one, which thus inherits its place in the queue.
+ */
 export function requeueJob(run: Run, event: CloudEvent): void {
   const step = stepOfJob(run);
   const isSame = (name: string) => String(event[name]) === String(run.start?.event[name]);
-  if (step !== undefined && !['priority', 'workflowattempts'].every(isSame)) delete run.save(step).task;
+  if (step?.task !== undefined && !['priority', 'workflowattempts'].every(isSame)) stopAfter(run, step, 0);
 }
 
 /** A deploy may have changed `input` since it accepted the job. The job runs anyway, because its code may cope. Never rejects. */
@@ -73,13 +77,17 @@ export class BegunJobs {
   }
 
   /** A result names the start that it is for. If that was replaced while the job ran in another process, the job runs again. */
-  onOutcome({ head }: Run, outcome: TaskOutcome): TaskOutcome {
+  onOutcome({ head }: Run, step: StoredStep, outcome: TaskOutcome): TaskOutcome {
     this.#keys.delete(outcome.key);
-    if (outcome.error !== undefined) return outcome;
+    const isRequeued = step.lastAttempt === 0 && head.undoing === undefined;
+    if (isRequeued) delete step.lastAttempt;
+    else if (outcome.error !== undefined) return outcome;
     const { runId, value } = propertiesOf(outcome.result);
     if (runId === head.id) return { ...outcome, result: value };
+    // The new data must not resume from the old data's checkpoint.
+    const { checkpoint: _, ...rest } = outcome;
     return {
-      ...outcome,
+      ...rest,
       result: undefined,
       error: Object.assign(skipped('its data was replaced'), { isUncertain: false }),
     };

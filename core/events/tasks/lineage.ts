@@ -54,6 +54,12 @@ export function withPriority(lineage: Lineage | undefined, given: unknown): Line
   return priority === DEFAULT_PRIORITY ? withoutPriority(lineage) : { ...lineage, priority: String(priority) };
 }
 
+/** Never lowers the priority. */
+export function raisedTo(lineage: Lineage, priority = Infinity): Lineage {
+  if (priority >= Number(lineage.priority ?? DEFAULT_PRIORITY)) return lineage;
+  return withPriority(lineage, priority) ?? lineage;
+}
+
 /** @param given  the `trace` of a result. An invalid one is ignored, as on an event */
 export function withTrace(lineage: Lineage | undefined, given: unknown): Lineage | undefined {
   const trace = given === undefined ? null : traceOf(propertiesOf(given));

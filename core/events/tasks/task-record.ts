@@ -55,6 +55,8 @@ export interface SentRequest {
 export interface TaskChange {
   readonly name: string;
   readonly task: NewTask | null;
+  /** The `priority` that the result names. The aborted task's outcome is at least as urgent, because its key waits for it. */
+  readonly priority?: number;
   /** Instead, redrives the dead letter of its request, or discards it if false. */
   readonly redrives?: boolean;
   /** For a task from an export: how far it had come, and the text of its second note. */

@@ -95,6 +95,68 @@ for (const delayMs of [0, MINUTE])
     assert.equal(calls, [3, 3, 3]);
   });
 
+for (const change of [{ attempts: 2 }, { priority: 3 }, { priority: 4 }])
+  t(`a waiting job keeps its place through a start with ${JSON.stringify(change)}`, async () => {
+    await open({ concurrency: 1 });
+    await jobs.start({ n: 1 });
+    await jobs.start({ n: 10 }, k);
+    await jobs.start({ n: 2 });
+    await jobs.start({ n: 11 }, { ...k, ...change });
+    await jobs.start({ n: 12 }, k);
+    await topology.advance(20 * MINUTE);
+    assert.equal([calls, (await jobs.get('k'))?.steps[0]?.attempts], [[1, 12, 2], 1]);
+  });
+
+t('a new priority for a job that is about to begin fails no task', async () => {
+  await open({ concurrency: 1 });
+  await jobs.start({ n: 1 });
+  await jobs.start({ n: 2 }, k);
+  await topology.advance(5 * MINUTE - 1);
+  // The slot frees up while this start's commit waits for its retry.
+  topology.fail('job', { at: 'commit', lost: 'request' });
+  await jobs.start({ n: 3 }, { ...k, priority: 1 });
+  assert.equal([await jobs.result('k'), (await topology.statusOf('job')).tasks?.failed], [3, 0]);
+});
+
+t('a job that becomes urgent overtakes starts that are not handled yet', async () => {
+  const validate = async (value: unknown) => {
+    await topology.clock.wait(20_000, new AbortController().signal);
+    return { value };
+  };
+  await open({ concurrency: 1, input: { '~standard': { version: 1, vendor: 'slow', validate } } });
+  const start = (n: number, priority: number, partitionkey = `${n}`) =>
+    topology.publish('job', { type: 'start', partitionkey, priority, data: { n } });
+  await start(1, 3);
+  await start(2, 5, 'k');
+  await topology.advance(MINUTE);
+  for (let n = 10; n < 40; n++) await start(n, 3);
+  await start(3, 1, 'k');
+  await topology.advance(20 * MINUTE);
+  assert.equal(calls.slice(0, 3), [1, 3, 10]);
+});
+
+t('a cancel right after a new priority ends the job, and a later start runs', async () => {
+  await open();
+  await jobs.pause();
+  await jobs.start({ n: 1 }, k);
+  await Promise.all([jobs.start({ n: 2 }, { ...k, priority: 1 }), jobs.cancel('k')]);
+  await jobs.resume();
+  assert.match(await failure(jobs.result('k')), /is cancelled/);
+  await jobs.start({ n: 3 }, k);
+  assert.equal([await jobs.result('k'), calls], [3, [3]]);
+});
+
+t('keys that are started during each of their runs do not starve the others', async () => {
+  await open({ concurrency: 1 });
+  for (const [n, key] of ['a', 'b', 'other'].entries()) await jobs.start({ n }, { key });
+  await topology.advance(MINUTE);
+  for (let round = 0; round < 4; round++) {
+    for (const [n, key] of ['a', 'b'].entries()) await jobs.start({ n }, { key });
+    await topology.advance(5 * MINUTE);
+  }
+  assert.equal(calls, [0, 1, 2, 0, 1]);
+});
+
 t('starts during a job run next, once, and each caller gets the result of its own start, of any size', async () => {
   await open({}, async (n, context) => `${await work(n, context)}`.repeat(300_000));
   await jobs.start({ n: 1 }, k);

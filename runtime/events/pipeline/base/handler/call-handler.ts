@@ -266,13 +266,15 @@ function callWithState(
       const keepsState = propertiesOf(returned).state === undefined;
       // Parsed again: what the handler has done to its copy must not reach the record.
       const kept = keepsState && typeof before.state === 'object' ? parseKeyRecord(text) : before;
-      const { trace, priority } = propertiesOf(returned);
+      const { trace, priority, stream } = propertiesOf(returned);
+      // A key that starts over queues anew. With its first age, a busy key would stay ahead of all others forever.
+      const chain = stream === null ? { ...lineage, taskorder: nextOrder(clock) } : lineage;
       const called = {
         text,
         record: recordAfter(kept, timer, handling, returned),
         hasOnTimer,
         key,
-        lineage: declares?.tasks ? withPriority(withTrace(lineage, trace), priority) : lineage,
+        lineage: declares?.tasks ? withPriority(withTrace(chain, trace), priority) : lineage,
         declares,
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),

@@ -8,7 +8,7 @@ import { checkKeyLength } from '../../../../../core/events/state/state-pages.ts'
 import { parseRequest } from '../../../../../core/events/task-requests/request-setting.ts';
 import { type Lineage, orderText } from '../../../../../core/events/tasks/lineage.ts';
 import { type EndedTask, valueIn } from '../../../../../core/events/tasks/task-record.ts';
-import { STAMPS_PER_MS } from '../../../../../core/events/tenants/lane.ts';
+import { priorityIn, STAMPS_PER_MS } from '../../../../../core/events/tenants/lane.ts';
 import type { Clock, Handling, TaskHandler } from '../../../../../core/hooks/steps.ts';
 import type { TaskOutcome } from '../../../../../core/hooks/tasks.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
@@ -54,12 +54,12 @@ export function withTasks(
   call: { readonly key: string; readonly cause: () => string; readonly lineage: Lineage | undefined },
   from: 'handler' | 'setState' = 'handler',
 ): CheckedResult {
-  const { tasks: settings, stream } = propertiesOf(returned);
+  const { tasks: settings, stream, priority: named } = propertiesOf(returned);
   const checked = stream === null ? { ...given, result: { ...given.result, clearsStream: true as const } } : given;
   if (settings === undefined) return checked;
   const [cause, lineage] = [call.cause(), call.lineage ?? {}];
   const events = [...(checked.result.events ?? [])];
-  const tasks = taskChangesOf(settings, from, (name, request) => {
+  const changes = taskChangesOf(settings, from, (name, request) => {
     checkKeyLength(call.key);
     const task = { id: deriveId(pipeline, cause, 'task', name), lineage, order: nextOrder(clock) };
     if (request === undefined) return task;
@@ -70,6 +70,8 @@ export function withTasks(
       unsent: { eventIndex: events.push(emitted) - 1, ...sending },
     };
   });
+  const priority = named === undefined ? null : priorityIn(named);
+  const tasks = changes.map((change) => (change.task === null && priority !== null ? { ...change, priority } : change));
   if (handler.runTask === undefined && tasks.some(({ task }) => task !== null && !task.unsent && !task.request))
     throw new RefusedError('the handler starts a task, but has no runTask');
   return tasks.length === 0

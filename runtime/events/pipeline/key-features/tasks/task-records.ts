@@ -5,7 +5,7 @@
 
 import { NEVER } from '../../../../../core/events/state/record-format.ts';
 import type { RequestEnd } from '../../../../../core/events/task-requests/task-reply.ts';
-import { orderText, withoutPriority } from '../../../../../core/events/tasks/lineage.ts';
+import { orderText, raisedTo, withoutPriority } from '../../../../../core/events/tasks/lineage.ts';
 import {
   type EndedTask,
   endText,
@@ -185,7 +185,7 @@ export class TaskRecords implements CommitPart {
   /** Only the last task of a name can still need an abort. */
   #change(
     { key, partition }: ReturnType<typeof addressOf>,
-    { name, task, imported, redrives }: TaskChange,
+    { name, task, imported, redrives, priority }: TaskChange,
     draft: Draft,
   ): void {
     const range = refRange(key, name);
@@ -203,13 +203,15 @@ export class TaskRecords implements CommitPart {
     if (redrives !== undefined) return;
     if (replaces && imported?.hasEnded)
       throw new RangeError(`another task ${name} has not ended, so this one cannot be imported`);
-    if (replaces && !last.isAborted) put({ ...last, isAborted: true }, draft);
+    const hasPriorities = this.#intake.settings.fairness?.priorities;
+    if (replaces && !last.isAborted)
+      put({ ...last, isAborted: true, lineage: raisedTo(last.lineage, hasPriorities ? priority : undefined) }, draft);
     if (task === null) return;
     const ref = lastRef === undefined ? range.from + orderText(0) : nextRef(lastRef);
     const load = this.#intake.loadOf(partition).id;
     this.#lastRefs.set(draft, lastRefs.set(range.from, ref));
     const dueMs = task.request && task.timeoutMs ? Math.ceil(task.request.sentMs + task.timeoutMs) : 0;
-    const lineage = this.#intake.settings.fairness?.priorities ? task.lineage : withoutPriority(task.lineage);
+    const lineage = hasPriorities ? task.lineage : withoutPriority(task.lineage);
     const status = replaces ? 'blocked' : 'ready';
     const added: StoredTask = { ref, home: partition, key, name, load, status, attempt: 1, dueMs, ...task, lineage };
     if (imported === undefined) return put(added, draft);
