@@ -11,7 +11,7 @@ import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
 import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
-import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../envelope/envelope.ts';
+import { type CloudEvent, EventFormatError, type EventInit, hasFields, isRecord } from '../envelope/envelope.ts';
 import { withTraceOf } from '../envelope/trace-context.ts';
 import { parseLabels } from '../labels/labels.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
@@ -111,6 +111,9 @@ function fieldsOf(returned: unknown, hasState: boolean, warn: WarnOnce): Readonl
     const what = returned.timers != null ? 'timers, which never fire' : 'a state, which is not stored';
     warn('no state', `it returned ${what}: declare state: true in defineHandler`);
   }
+  // Earlier releases read these as empty, so they must not fail the event.
+  if (isRecord(returned.timers) && !hasFields(returned.timers))
+    warn('timers', 'it returned timers as a Map or a promise, which is ignored: use Object.fromEntries or await');
   return returned;
 }
 
