@@ -10,7 +10,8 @@
  * loop is redelivered.
  */
 
-import type { Observable } from 'rxjs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Observable, Subscriber } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
@@ -21,7 +22,7 @@ import {
   type TopicRef,
   topicName,
 } from '../../../../core/hooks/topic-definition.ts';
-import { from } from '../../../kit/rxjs.ts';
+import { from, Observable as RxObservable } from '../../../kit/rxjs.ts';
 
 const PULL_MAX = 256;
 export const UNACKED_MAX = 100_000;
@@ -109,6 +110,10 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   #filling: Promise<boolean> | null = null;
   /** In the order of delivery. */
   readonly #unacked = new Set<Delivery>();
+  /** With `ack: 'auto'`: done, and not settled yet. */
+  readonly #handled: Delivery[] = [];
+  #turn: NodeJS.Immediate | undefined;
+  #handledCommit = Promise.resolve();
   #onRoom: (() => void) | null = null;
   #lastCommit: Promise<unknown> = Promise.resolve();
   #loops = 0;
@@ -121,7 +126,14 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.group = parts.options.group;
     this.#parts = parts;
     this.#source = parts.source;
-    this.deliveries$ = from({ [Symbol.asyncIterator]: () => this.#subscribe() });
+    this.deliveries$ = this.#isManual
+      ? from(this)
+      : new RxObservable<Item>((subscriber) => {
+          this.#emit(subscriber).then(
+            () => subscriber.complete(),
+            (error) => subscriber.error(error),
+          );
+        });
     void parts.source.ended.then(() => {
       this.#hasEnded = true;
       this.#onRoom?.();
@@ -168,6 +180,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   /** Commits what was acknowledged, and leaves the group. Unsettled events go to the other members. Idempotent. */
   async close(): Promise<void> {
     if (this.#isManual) await this.#lastCommit;
+    else void this.#settleHandled();
     await this.#source.close();
   }
 
@@ -175,7 +188,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     return this.#parts.options.ack === 'manual';
   }
 
-  #subscribe(): AsyncGenerator<Item> {
+  #warnOfDefaultAck(): void {
     if (this.#parts.options.ack === undefined && !this.#hasWarned) {
       this.#hasWarned = true;
       this.#parts.warn(
@@ -184,13 +197,32 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
           "Set ack: 'manual' and call ack() after the work, or ack: 'auto' if the work is synchronous",
       );
     }
-    return this[Symbol.asyncIterator]();
+  }
+
+  /** Takes nothing ahead, because the next subscriber can begin at any moment, as with `retry()`. */
+  async #emit(subscriber: Subscriber<Item>): Promise<void> {
+    this.#warnOfDefaultAck();
+    if (++this.#loops > 1) await nextTurn(); // as in `#untilAcked`
+    while (!subscriber.closed && (await this.#ready(PULL_MAX)) && !subscriber.closed) {
+      const delivery = this.#left[0];
+      if (delivery !== undefined && this.#isOut(delivery)) {
+        subscriber.next(delivery);
+        // An operator may have thrown.
+        if (subscriber.closed) break;
+        this.#noteHandled(delivery);
+      }
+      this.#left.shift();
+      if (this.#left.length === 0) await this.#settleHandled();
+    }
+    await this.#settleHandled();
   }
 
   async *#untilAcked(): AsyncGenerator<Item> {
     // An earlier loop may still wait here although its subscriber has gone.
     const loop = ++this.#loops;
     this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
+    // Otherwise `retry()` would block the thread for as long as an event fails.
+    if (loop > 1) await nextTurn();
     while ((await this.#ready(PULL_MAX)) && loop === this.#loops) {
       const delivery = this.#left.shift();
       if (delivery !== undefined && this.#isOut(delivery)) yield delivery;
@@ -200,28 +232,30 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   async *#settling(): AsyncGenerator<Item> {
     for (let pulled = await this.pull(); pulled !== null; pulled = await this.pull()) {
       let handled = 0;
-      let settled = 0;
-      let settling = Promise.resolve();
-      let turn: NodeJS.Immediate | undefined;
-      const settle = (): void => {
-        turn = undefined;
-        settling = this.settle(pulled.slice(settled, handled));
-        settled = handled;
-      };
       try {
         for (const delivery of pulled) {
           if (this.#isOut(delivery)) yield delivery;
           handled += 1;
-          // A loop that awaits nothing has handled all events before the next turn, and settles them at once.
-          turn ??= setImmediate(settle);
+          this.#noteHandled(delivery);
         }
       } finally {
-        clearImmediate(turn);
         this.#left = [...pulled.slice(handled), ...this.#left];
-        if (settled < handled) settle();
-        await settling;
+        await this.#settleHandled();
       }
     }
+  }
+
+  /** A loop that awaits nothing has handled all events before the next turn, and settles them at once. */
+  #noteHandled(delivery: Delivery): void {
+    this.#handled.push(delivery);
+    this.#turn ??= setImmediate(() => this.#settleHandled());
+  }
+
+  #settleHandled(): Promise<void> {
+    clearImmediate(this.#turn);
+    this.#turn = undefined;
+    if (this.#handled.length > 0) this.#handledCommit = this.settle(this.#handled.splice(0));
+    return this.#handledCommit;
   }
 
   /** A delivery that is skipped frees its room. */
