@@ -215,9 +215,10 @@ export class Replay {
     // A run that is full has made these requests before, and its undo needs them.
     if (++this.#asked <= RUN_MAX.steps || !this.#isRunning || this.run.steps.size >= RUN_MAX.steps) return;
     const fix = 'put await before it, or split the work with call';
-    this.misuse ??= new UnsupportedError(
-      `${labelOf(request)} does not fit, because a run holds at most ${RUN_MAX.steps} steps: ${fix}`,
-    );
+    const text = `${labelOf(request)} does not fit, because a run holds at most ${RUN_MAX.steps} steps: ${fix}`;
+    // The loop may end, and earlier releases let `run` return without these steps.
+    if (!this.run.isVersioned) return void this.services.warn('loop', text);
+    this.misuse ??= new UnsupportedError(text);
     throw this.misuse;
   }
 

@@ -164,10 +164,9 @@ function join(
       'other data',
       `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`,
     );
-  if (event.workflowparent === parentIdOf(turn.cached.services) && !hasEnded(run.head)) {
-    if (run.isVersioned) return void turn.replies.push({ to: caller, error: noReplyError(OWN_KEY) });
+  // Only a warning: the call may have a timeout, lose a race, or come from the key's last run.
+  if (event.workflowparent === parentIdOf(turn.cached.services) && !hasEnded(run.head))
     turn.cached.services.warn('own key', OWN_KEY);
-  }
   if (isRetry) turn.retry();
   addCaller(turn, run.head.callers, caller);
 }
