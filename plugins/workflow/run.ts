@@ -138,6 +138,8 @@ export interface StoredStep extends StepRecord, TaskOwner {
   sentAs?: string | undefined;
   /** For a call: a retry has sent another event than the first. */
   isCorrected?: true;
+  /** For a call of a rewound run: it has had a reply, which was undone. */
+  wasUndone?: true | undefined;
   /** Its `onExhausted` is `throw`. */
   throwsIfExhausted?: true;
   /** It has failed by using up its attempts. */
@@ -301,6 +303,7 @@ export class Run {
     const { number = order, round, keepsOrder, hasRawId, repeat, checkpoint } = before ?? {};
     const step: StoredStep = { kind, name, nth, status: 'pending', startedAtMs: this.nowMs, number, order };
     if (before === undefined) this.#created.add(step);
+    else if (before.wasUndone) step.wasUndone = true;
     return this.save(Object.assign(step, before && { round, keepsOrder, hasRawId, repeat, checkpoint }, fields));
   }
 

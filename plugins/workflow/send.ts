@@ -151,6 +151,7 @@ export class Call extends Send {
       workflowstep: callIdOf(run.head, record),
       workflowcall: (record.round ?? record.repeat) === undefined ? 'first' : 'retry',
       ...(record.isCorrected && { workflowcorrected: 'true' }),
+      ...(record.wasUndone && { workflowundone: 'true' }),
       workflowparent: parentIdOf(this.replay.services),
     };
     if (cancelWith !== undefined && partitionkey !== undefined) {

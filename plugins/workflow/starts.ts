@@ -28,6 +28,7 @@ const STARTS_MAX = 100;
 /** How many events can wait for the key's next run. They must fit into one commit. */
 const NEXT_EVENTS_MAX = 20;
 const OTHER_DATA = 'the key already has a run with other data';
+const UNDONE = 'its caller has undone the result of this run: to run it again, give its workflow restart: true';
 const OWN_KEY = 'the run waits for itself: give its call another partitionkey';
 
 /** @throws UsageError if the event does not match `input` */
@@ -155,6 +156,8 @@ function join(
   const { run } = turn;
   const isRetry = event.workflowcall === 'retry';
   if (!isSame && (run.isVersioned || isRetry)) return refuse(turn, event, caller, OTHER_DATA);
+  if (event.workflowundone && run.head.status === 'done' && event.workflowstep !== run.start?.event.workflowstep)
+    return refuse(turn, event, caller, UNDONE);
   if (caller === null) {
     const isResent = event.id === run.start?.event.id && event.source === run.start.event.source;
     return isResent ? undefined : refuse(turn, event, null, 'the key already has a run');

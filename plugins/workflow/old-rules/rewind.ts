@@ -86,6 +86,7 @@ function reset(record: StoredStep): StoredStep {
     isReset: true,
     keepsOrder,
     hasLost,
+    wasUndone: (kind === 'call' && status === 'done') || record.wasUndone,
     ...identityAfter(record),
   };
 }

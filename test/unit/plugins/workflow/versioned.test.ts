@@ -295,6 +295,23 @@ for (const name of ['id', 'partitionkey'])
     assert.equal([await status(), calls.length, new Set(calls).size], ['done', 3, 2]);
   });
 
+t('a rewound run does not get the old result of a child whose call it has undone', async () => {
+  const trip: Run = async ({ key, call, step }) => {
+    if (key === 'hotel') return await step('book', () => calls.push('book'));
+    await call('hotel', 'in', { type: 'start', partitionkey: 'hotel' }, { undo: () => calls.push('unbook') });
+    return await step('pay', () => isDown && fail(new Error('down')));
+  };
+  await open(trip, OLD);
+  await send('start');
+  isDown = false;
+  await retry();
+  await retry();
+  assert.match((await state()).error ?? '', /its caller has undone.*restart: true/);
+  await restart({ restart: true });
+  await retry();
+  assert.equal([await status(), calls], ['done', ['book', 'unbook', 'book']]);
+});
+
 t('with restart, a start during the held undo of a failed run runs next', async () => {
   const subscribe: Run = async ({ step }, card) => {
     await step('seat', () => {}, { undo: (_, call) => flaky(call) });
