@@ -83,7 +83,7 @@ export class BegunJobs {
     if (isRequeued) delete step.lastAttempt;
     else if (outcome.error !== undefined) return outcome;
     const { runId, value } = propertiesOf(outcome.result);
-    if (runId === head.id) return { ...outcome, result: value };
+    if (outcome.error === undefined && runId === head.id) return { ...outcome, result: value };
     // The new data must not resume from the old data's checkpoint.
     const { checkpoint: _, ...rest } = outcome;
     return {

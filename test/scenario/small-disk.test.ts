@@ -259,7 +259,7 @@ for (const kind of ['write', 'checkpoint'] as const)
     const signals: AbortSignal[] = [];
     const job = defineJob({
       name: 'job',
-      attempts: 1,
+      retry: { attempts: 1 },
       timeoutMs: 3000,
       async run(_, context) {
         if (level === 'ok') return context.attempt;

@@ -33,7 +33,10 @@ export interface CheckedResult {
 }
 
 /** Reports a part of a result that is ignored. The caller logs only the first of each kind. */
-export type WarnOnce = (kind: 'value' | 'function' | 'no state' | 'entries' | 'labels' | 'tasks', text: string) => void;
+export type WarnOnce = (
+  kind: 'value' | 'function' | 'no state' | 'timers' | 'entries' | 'labels' | 'tasks',
+  text: string,
+) => void;
 
 /** The key of a call, for a handler with state. */
 export interface CalledKey {
