@@ -256,16 +256,16 @@ t('results that do not fit wait without an attempt, and hold up no erase', async
 
 for (const kind of ['write', 'checkpoint'] as const)
   t(`a ${kind} that does not fit waits, says why, holds up no erase, and its timeout costs no attempt`, async () => {
-    const signals: AbortSignal[] = [];
+    const signals = new Map<string, AbortSignal>();
     const job = defineJob({
       name: 'job',
       retry: { attempts: 1 },
       timeoutMs: 3000,
       async run(_, context) {
         if (level === 'ok') return context.attempt;
-        signals.push(context.signal);
+        if (!signals.has(context.key)) signals.set(context.key, context.signal);
         await context[kind]('x'.repeat(1_000_000));
-        return await context.checkpoint(1).then(() => 0);
+        return await context.checkpoint(1).then(() => context.attempt);
       },
     });
     const runtime = await begin({ pipelines: [{ name: 'job', topic: 'job', handler: job }] });
@@ -277,12 +277,16 @@ for (const kind of ['write', 'checkpoint'] as const)
     }
     await reach(runtime, 'tight');
     await jobs.resume();
-    await eventually(() => lines.some((line) => line.includes('key "a" waits for space')));
-    await runtime.erase('a');
-    await eventually(() => signals[1]?.aborted && statusOf(runtime, 'job')?.stall?.detail.includes('disk is full'));
+    await eventually(() => lines.some((line) => /key "[ab]" waits for space/.test(line)));
+    const [first = ''] = signals.keys();
+    const second = first === 'a' ? 'b' : 'a';
+    await runtime.erase(first);
+    await eventually(
+      () => signals.get(second)?.aborted && statusOf(runtime, 'job')?.stall?.detail.includes('disk is full'),
+    );
     assert.ok(bytesIn(join(directory.path, 'data/events/job.state')) < 1_000_000);
     await reach(runtime, 'ok');
-    assert.is(await jobs.result('b'), 1);
+    assert.is(await jobs.result(second), 1);
   });
 
 t('dead letters that do not fit wait, say why, and hold up no erase', async () => {
