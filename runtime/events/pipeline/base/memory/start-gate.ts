@@ -84,7 +84,8 @@ export class StartGate {
     const { of, limitBytes } = memory.use;
     const { workBytesMax, limitBytes: threadBytes } = memory.budget;
     const why = {
-      'slow start': 'the last process may have run out of memory. Their number grows while there is room',
+      'slow start':
+        'the last process may have run out of memory, or was killed. Their number grows while there is room',
       full: `the ${of} (${mebibytes(limitBytes)}) is nearly full. Give the process more memory, or lower handler.concurrency`,
       budget:
         POOL_SHARE * poolBytes < workBytesMax

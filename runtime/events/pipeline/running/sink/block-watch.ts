@@ -37,7 +37,8 @@ export class BlockWatch {
     // Shorter blocks are named only if they stall a pipeline.
     if (this.#activeMs - before >= REPORTED_MS && endMs - this.#loggedMs >= LOG_AGAIN_MS) {
       this.#loggedMs = endMs;
-      const fix = 'Look for synchronous work in your program or in a handler with threads: 0, or for a lack of CPU';
+      const fix =
+        'Look for synchronous work in your program or in a handler with threads: 0, for a lack of CPU, or for a suspended machine';
       this.#log.warn(`${problem}, so events, timers and commits had to wait. ${fix}`);
     }
     return problem;
