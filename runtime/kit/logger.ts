@@ -1,13 +1,14 @@
 /**
  * Writes log lines with time, level, source and message, as text or as JSON with pino's field names. Callers never pass
- * znode data or secrets. It writes through the console, because a full disk or a closed pipe would otherwise crash the
- * process.
+ * znode data or secrets.
  *
  * The format is that of the thread, because its output is: the main thread has it from the configuration, a replica's thread from
  * the main thread.
  */
 
 import { hostname } from 'node:os';
+import type { Readable, Writable } from 'node:stream';
+import type { Worker } from 'node:worker_threads';
 import { isError } from '../../core/kit/errors.ts';
 import { wallMs } from './clock.ts';
 
@@ -84,9 +85,41 @@ function remember({ level, source, text }: LogLine): void {
   if (recent.length > RECENT_MAX) recent.shift();
 }
 
+const guarded = new Set<string>();
+
+/** Call it before you log to a stream. Without a listener, a closed pipe or a full disk ends the process, even through the console. */
+export function guardOutput(name: 'stdout' | 'stderr'): void {
+  if (guarded.has(name)) return;
+  guarded.add(name);
+  process[name].on('error', () => undefined);
+  if (name === 'stderr') return;
+  process.stdout.once('error', ({ message }: Error) =>
+    writeLog({ level: 'warn', source: 'runtime', text: `stdout cannot be written, so its lines are lost: ${message}` }),
+  );
+}
+
+const threadStreams = new WeakSet<Readable>();
+
+/**
+ * Node.js pipes a thread's stdout and stderr to those of the process, and unpipes them for good at the first failed write (a closed
+ * pipe, a full disk). The thread would then keep all further output in its heap.
+ */
+export function keepOutputFlowing(thread: Worker): Worker {
+  for (const name of ['stdout', 'stderr'] as const) {
+    threadStreams.add(thread[name]);
+    if (process[name].listenerCount('unpipe', forward) === 0) process[name].on('unpipe', forward);
+  }
+  return thread;
+}
+
+function forward(this: Writable, source: Readable): void {
+  if (threadStreams.delete(source)) source.on('data', (chunk: Buffer) => this.write(chunk)).resume();
+}
+
 /** @param output  Default: stderr */
 export function writeLog(line: LogLine, output: 'log' | 'error' = 'error'): void {
   remember(line);
+  guardOutput(output === 'log' ? 'stdout' : 'stderr');
   console[output](withoutEscapes(format === 'json' ? jsonLine(line) : textLine(line)));
 }
 

@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { marked } from '../../kit/bus/own-messages.ts';
+import { guardOutput, keepOutputFlowing } from '../../kit/logger.ts';
 import type { StandbyThreadData, ToReplicaThread } from './thread-messages.ts';
 
 interface StandbyOptions {
@@ -111,10 +112,9 @@ function threadFile(): URL {
 }
 
 export function startThread(workerData: StandbyThreadData): Worker {
-  // The threads' logs are piped to the process's stderr. Without a listener, an error there (for example, its reader has ended)
-  // would end the process.
-  if (process.stderr.listenerCount('error') === 0) process.stderr.on('error', () => undefined);
-  return new Worker(threadFile(), {
+  // The threads' logs are piped to the process's stderr.
+  guardOutput('stderr');
+  const thread = new Worker(threadFile(), {
     name: 'replica',
     workerData,
     resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },
@@ -122,4 +122,5 @@ export function startThread(workerData: StandbyThreadData): Worker {
     // that a thread inherits from the process, so it is not used where there are any.
     ...(process.execArgv.length === 0 ? { execArgv: ['--preserve-symlinks'] } : {}),
   });
+  return keepOutputFlowing(thread);
 }

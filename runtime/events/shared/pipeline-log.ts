@@ -9,7 +9,7 @@ import type { FailureCause } from '../../../core/events/contracts.ts';
 import { failureOf } from '../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import type { PluginError } from '../../../core/kit/errors.ts';
-import { forwardLog, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
+import { forwardLog, guardOutput, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
 
 type Write = (line: LogLine) => void;
 
@@ -33,6 +33,7 @@ class NamedLog implements PluginLog {
 }
 
 export const consoleLog: PluginLog = new NamedLog((line) => {
+  if (line.level === 'info') guardOutput('stdout');
   if (line.level === 'info' && logFormat() === 'text') console.log(line.text);
   else writeLog(line, line.level === 'info' ? 'log' : 'error');
 }, []);

@@ -22,6 +22,7 @@ import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../../core/hooks/tree-access.ts';
 import { isError } from '../../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
+import { keepOutputFlowing } from '../../../../kit/logger.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
@@ -112,6 +113,7 @@ function startPool({ threads, memoryMiB }: Omit<PoolSettings, 'idleMs'>): Thread
     resourceLimits: { maxOldGenerationSizeMb: memoryMiB, maxYoungGenerationSizeMb: 48 },
     recordTiming: false,
   });
+  pool.on('workerCreate', () => pool.threads.forEach(keepOutputFlowing));
   // If a thread ends before its task, the task starts another, and reports its failure.
   return pool.on('error', () => undefined);
 }
