@@ -10,6 +10,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
 import type { FullContext, StepCall, StepRetry } from './context.ts';
 import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
+import { dueTurn } from './large-copies.ts';
 import { AwaitedPromise, PromiseUse } from './old-rules/awaited.ts';
 import { OpenWaits } from './open-waits.ts';
 import { faultInName } from './options.ts';
@@ -307,6 +308,7 @@ export class Replay {
     except?: StoredStep | undefined;
     upTo?: number;
   } = {}): Promise<boolean> {
+    while (dueTurn()) await dueTurn();
     for (let next = this.#ended.peek(); next !== undefined && this.misuse === null; next = this.#ended.peek()) {
       const { request } = next;
       const { record } = request;

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { deserialize, serialize } from 'node:v8';
 import type { StandardSchema } from '../../core/hooks/index.ts';
 import { propertiesOf, UsageError } from './errors.ts';
+import { noteCopy } from './large-copies.ts';
 
 /** It leaves room for the rest of an entry. */
 const VALUE_BYTES_MAX = 4_000_000;
@@ -48,7 +49,10 @@ export function readOutput(input: unknown, output: Exclude<SchemaOutput, 'unstor
 
 /** `run` gets copies, so that what it changes is not stored. */
 export function copyOf<Value>(json: Value): Value {
-  return ['undefined', 'string', 'boolean'].includes(typeof json) ? json : JSON.parse(JSON.stringify(json));
+  if (['undefined', 'string', 'boolean'].includes(typeof json)) return json;
+  const text = JSON.stringify(json);
+  noteCopy(text.length);
+  return JSON.parse(text);
 }
 
 /** In bytes. */

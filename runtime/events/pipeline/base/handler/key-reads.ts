@@ -19,6 +19,8 @@ export const RESOLVE_CHANGE: MainCall<{ key: string; record: string | null; chan
   name: 'setState',
 };
 
+const SLOW_TO_PARSE_CHARS = 64 << 10;
+
 export function entriesOf(key: string, callMain: CallMain): Entries {
   return {
     async get(name) {
@@ -32,7 +34,10 @@ export function entriesOf(key: string, callMain: CallMain): Entries {
         if (entries.length > 0) await takeTurn();
         return await callMain(LIST_ENTRIES, { ...page, after: page.after ?? undefined, key, reverse });
       }, options);
-      for await (const { name, value } of texts) entries.push({ name, value: JSON.parse(value) });
+      for await (const { name, value } of texts) {
+        if (value.length >= SLOW_TO_PARSE_CHARS) await takeTurn();
+        entries.push({ name, value: JSON.parse(value) });
+      }
       return entries;
     },
   };
