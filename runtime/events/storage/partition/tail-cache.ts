@@ -7,6 +7,8 @@
  */
 
 import { lastAtMost } from '../../../../core/events/log/partition/segment-index.ts';
+import type { CacheAccount } from '../../../../core/kit/memory-budget.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 
 interface Block {
   readonly bytes: Buffer;
@@ -19,6 +21,8 @@ interface Block {
 
 const BLOCK_BYTES_MIN = 4 << 10;
 const BLOCK_BYTES_MAX = 256 << 10;
+/** What Kafka's producers send at most by default. A larger batch would push out the tails of many partitions. */
+const BATCH_BYTES_MAX = 1 << 20;
 /** After so many bytes without a read, no reader is near the end. */
 const UNREAD_BYTES_MAX = 2 * BLOCK_BYTES_MAX;
 
@@ -26,10 +30,16 @@ export class TailCache {
   /** At most two, ascending, without a gap. */
   #blocks: Block[] = [];
   #unreadBytes = 0;
+  /** A block is as large as its batch, and a thread may have thousands of partitions. */
+  readonly #account: CacheAccount;
+
+  constructor(budget = threadBudget) {
+    this.#account = budget.cacheAccount();
+  }
 
   /** Adds a batch that was appended, with its offsets. */
   add(batch: Buffer, { first, next }: { readonly first: number; readonly next: number }): void {
-    if (this.#unreadBytes > UNREAD_BYTES_MAX) return this.clear();
+    if (this.#unreadBytes > UNREAD_BYTES_MAX || batch.length > BATCH_BYTES_MAX) return this.clear();
     this.#unreadBytes += batch.length;
     let block = this.#blocks.at(-1);
     if (block === undefined || block.used + batch.length > block.bytes.length) {
@@ -38,6 +48,7 @@ export class TailCache {
       const previous = this.#blocks.slice(-1);
       block = { bytes, used: 0, offsets: [], places: [], endOffset: first };
       this.#blocks = [...previous, block];
+      this.#account.hold('blocks', bytes.length + (previous[0]?.bytes.length ?? 0), () => this.clear());
     }
     block.bytes.set(batch, block.used);
     block.offsets.push(first);
@@ -67,6 +78,7 @@ export class TailCache {
 
   clear(): void {
     this.#blocks = [];
+    this.#account.release('blocks');
   }
 }
 
