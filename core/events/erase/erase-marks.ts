@@ -17,7 +17,7 @@ export interface ErasedEnd {
   readonly end: number;
   readonly topic: string;
   readonly topicId: string | undefined;
-  /** Decides instead of `end` once the topic has changed or moved. */
+  /** Decides instead of `end` once the topic has moved. */
   readonly atMs: number;
 }
 
@@ -88,7 +88,8 @@ export class EraseMarks {
       const text = salt + key.slice(0, prefixLength);
       if (text !== hashed) [hashed, hash] = [text, this.#hashOf(text)];
       const mark = hashes.has(hash) ? this.#ends.get(endName(idIn(name), partition)) : undefined;
-      if (mark !== undefined && (isSameTopic(mark, delivery) ? offset < mark.end : timeMs < mark.atMs)) return true;
+      if (mark === undefined) continue;
+      if (isSameTopic(mark, delivery) ? offset < mark.end : hasMoved(mark, delivery) && timeMs < mark.atMs) return true;
     }
     return false;
   }
@@ -115,6 +116,11 @@ function endName(id: string, partition: number): string {
 
 function idIn(name: string): string {
   return name.split('/')[1] ?? '';
+}
+
+/** An id on Kafka is `<cluster>/<topic>`. A new one in the same cluster is a recreated topic, which has no erased events. */
+function hasMoved(mark: ErasedEnd, { topic, topicId }: Delivery): boolean {
+  return topic === mark.topic && topicId?.split('/')[0] !== mark.topicId?.split('/')[0];
 }
 
 function isSameTopic(

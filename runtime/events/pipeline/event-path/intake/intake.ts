@@ -470,9 +470,10 @@ export class Intake {
    */
   async dropUnread(keys: KeyMatcher, ends: readonly number[] | null): Promise<void> {
     const asked = this.partitions.map(async (partition) => {
-      const { next = 0, end = 0 } = this.subscription.hasOffsets ? await this.subscription.offsetsOf(partition) : {};
+      const offsets = this.subscription.hasOffsets ? await this.subscription.offsetsOf(partition) : null;
+      const { next = 0, end = 0, topicId } = offsets ?? {};
       const isBehind = next < (ends?.[partition] ?? end) || this.#arriving.some((one) => one.partition === partition);
-      return isBehind ? [[partition, ends?.[partition] ?? end] as const] : [];
+      return isBehind ? [[partition, { end: ends?.[partition] ?? end, topicId }] as const] : [];
     });
     this.gate.drop(keys, new Map((await Promise.all(asked)).flat()));
   }

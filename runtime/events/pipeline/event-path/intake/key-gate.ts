@@ -10,10 +10,16 @@ import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
 import { EraseMarks } from '../../../../../core/events/erase/erase-marks.ts';
 
+interface PartitionEnd {
+  readonly end: number;
+  /** A recreated topic has other events at the same offsets. */
+  readonly topicId: string | undefined;
+}
+
 interface Backlog {
   readonly keys: KeyMatcher;
   /** By partition, until it is read that far. */
-  readonly ends: Map<number, number>;
+  readonly ends: Map<number, PartitionEnd>;
 }
 
 export class KeyGate {
@@ -49,7 +55,7 @@ export class KeyGate {
   }
 
   /** From now on, `split` finds the events of these keys below the ends. */
-  drop(keys: KeyMatcher, ends: ReadonlyMap<number, number>): void {
+  drop(keys: KeyMatcher, ends: ReadonlyMap<number, PartitionEnd>): void {
     if (ends.size > 0) this.#backlogs = [...this.#backlogs, { keys, ends: new Map(ends) }];
   }
 
@@ -63,11 +69,12 @@ export class KeyGate {
     if (this.#backlogs.length === 0 && this.marks.isEmpty) return { kept: deliveries, erased: [] };
     const [kept, erased]: [Delivery[], Delivery[]] = [[], []];
     for (const delivery of deliveries) {
-      const { key, partition, offset } = delivery;
-      const isErased = this.#backlogs.some(({ keys, ends }) => keys.has(key) && offset < (ends.get(partition) ?? 0));
+      const { key, partition, offset, topicId } = delivery;
+      const isBelow = (last: PartitionEnd | undefined, at: number): boolean =>
+        last !== undefined && at < last.end && topicId?.endsWith(last.topicId ?? '') !== false;
+      const isErased = this.#backlogs.some(({ keys, ends }) => keys.has(key) && isBelow(ends.get(partition), offset));
       (isErased || this.marks.cover(delivery) ? erased : kept).push(delivery);
-      for (const { ends } of this.#backlogs)
-        if (offset + 1 >= (ends.get(partition) ?? Infinity)) ends.delete(partition);
+      for (const { ends } of this.#backlogs) if (!isBelow(ends.get(partition), offset + 1)) ends.delete(partition);
     }
     this.#backlogs = this.#backlogs.filter(({ ends }) => ends.size > 0);
     return { kept, erased };

@@ -7,7 +7,7 @@ import { unchecked } from '../../../../support/unchecked.ts';
 
 const t = suite('erase marks');
 
-const END = { topic: 'jobs', topicId: 'first', partition: 0, end: 10, atMs: 1000 };
+const END = { topic: 'jobs', topicId: 'cluster/first', partition: 0, end: 10, atMs: 1000 };
 
 function newMarks(): EraseMarks {
   const marks = new EraseMarks((text) => text);
@@ -24,6 +24,12 @@ t('they cover the events below the ends, or the earlier ones once the topic has 
     ),
     [],
   );
+});
+
+t('they cover nothing in another topic or a recreated one, where a backfill may have earlier timestamps', () => {
+  const covers = (changed: object) =>
+    newMarks().cover(unchecked({ ...END, key: 'acme/1', offset: 9, timeMs: 1, ...changed }));
+  assert.equal([{ topic: 'imports', topicId: 'second' }, { topicId: 'cluster/second' }].map(covers), [false, false]);
 });
 
 t('the hashes stay until the owner of every partition has removed its end', () => {
