@@ -104,7 +104,8 @@ export class Membership {
         if (knowsAll) elections.consider(this.processes);
         const gone = event.type === 'removed' ? parseFacts(nameOf(event.znode.path), event.znode.data) : null;
         if (gone?.name === name) this.#removed.abort(new Error('its znode was removed'));
-        else if (gone !== null) this.#onGone(gone);
+        // After an outage, the znode of a lost session may expire when its process has already joined again.
+        else if (gone !== null && !this.processes.some(({ id }) => id === gone.id)) this.#onGone(gone);
       },
       error: (error: unknown) => this.#warn(error),
     });
