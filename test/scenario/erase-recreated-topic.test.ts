@@ -22,7 +22,10 @@ t("the key's new events run, although they have the offsets of the erased ones",
   const worker = await start({
     config: {
       ensemble: { connect: server.connectString },
-      propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 1 } },
+      propagator: {
+        use: 'kafka',
+        options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 1, prefetchBytes: 65_536, unsettledBytesMax: 65_536 },
+      },
       pipelines: [{ name: 'chat', topic: 'chat', handler: ({ type }: { type: string }) => void seen.push(type) }],
     },
     cwd: directory.path,
