@@ -193,4 +193,13 @@ t('if Kafka has compacted the earlier state, the pipeline waits, and both ways o
   assert.equal(await countsOf(await open(kafka())), [2, undefined]);
 });
 
+t('a new ensemble finds the state on Kafka before its first write', async () => {
+  const { kafka } = await openKafka();
+  const first = await open(kafka());
+  await add(first, 'ada', 'ada');
+  await countsOf(first);
+  await first.close();
+  assert.is(await (await open(kafka(), { dataDir: 'new' })).stateOf('count', 'ada'), 2);
+});
+
 t.run();

@@ -30,6 +30,8 @@ export class OwnTopic {
   current: Topic | null = null;
   readonly #options: OwnTopicOptions;
   #opening: Promise<Topic> | null = null;
+  /** An external topic that `open` has opened, until it is known to be empty. */
+  #unread: Topic | null = null;
 
   constructor(options: OwnTopicOptions) {
     this.name = options.name;
@@ -41,7 +43,16 @@ export class OwnTopic {
    * @throws any error from the propagator
    */
   async find(): Promise<Topic | null> {
-    return this.current ?? ((await this.#exists(ownTopicPath(this.name))) ? await this.create() : null);
+    if (this.current !== null) return this.current;
+    return (await this.#exists(ownTopicPath(this.name))) || (await this.#hasRecords()) ? await this.create() : null;
+  }
+
+  /** A new ensemble has no znode for what is on Kafka. One look is enough, because later writers create the znode. */
+  async #hasRecords(): Promise<boolean> {
+    for await (const events of this.#unread?.propagator.scan(this.#options.signal) ?? [])
+      if (events.length > 0) return true;
+    this.#unread = null;
+    return false;
   }
 
   /**
@@ -49,7 +60,8 @@ export class OwnTopic {
    * `create`.
    */
   async open(): Promise<void> {
-    await this.#options.open();
+    const topic = await this.#options.open();
+    if (topic.propagator.external !== undefined) this.#unread = topic;
   }
 
   /** @throws any error from the propagator, for example if the cluster forbids creating topics */
