@@ -456,7 +456,7 @@ function hasReplies({ result }: Commit): boolean {
   return result.replies?.some(isFinal) === true;
 }
 
-/** Each has the key of its request, or else of the event that replies to it. */
+/** The events for the reply topic. Each has the key of its request, or else of the event that replies to it. */
 function replyEventsOf({ events, result }: Commit, target: Replies): EventInit[] {
   const replies = result.replies?.filter((reply) => isFinal(reply) && target.needsTopic(reply)) ?? [];
   if (replies.length === 0) return [];
@@ -475,7 +475,7 @@ function isDiscarded({ events }: Commit): boolean {
   return false;
 }
 
-/** Whatever has no attempt left to fail is tried for as long as the pipeline lives. */
+/** A refused commit that cannot count as a failed attempt is retried for as long as the pipeline runs. */
 function isRetried(commit: Commit): boolean {
   if (commit.type === 'records') return commit.isRetried;
   return commit.type === 'dropped' || (commit.type === 'given-up' && !commit.hasResult);

@@ -39,7 +39,7 @@ import { LINGER_LOOK_MS, type LingeringCalls } from './lingering-calls.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
 
-/** About so many recent calls make the mean duration. */
+/** The mean duration covers about this many recent calls. */
 const MEAN_CALLS = 16;
 const ATTEMPT_OVER = 'this attempt of the task is over, so it can store nothing';
 const NO_ROOM = 'the disk has no room for chunks or checkpoints';
@@ -335,7 +335,7 @@ export class TaskAttempts {
     const { home, started } = attempt.task;
     if (started !== undefined && intake.store.isShared && intake.partitionOf(home) === null)
       records.noteRebalance(home, started.load);
-    // Now, because the process may not wait for the call.
+    // Records the interruption now, because the process may exit before the call returns.
     if (cause === 'interrupted')
       this.#update(attempt.task, { started: undefined, isUncertain: attempt.isRunning || attempt.task.isUncertain });
     if (attempt.isRunning) this.#options.sent.abort(attempt.callId, reason);
