@@ -44,7 +44,7 @@ export const FIXES = {
   letters: 'set retentionMs on this topic of dead letters',
   replies: 'its replies expire after an hour',
   unused: 'nothing has it open: delete it if you no longer need it',
-  others: 'delete other files, or enlarge the disk',
+  others: 'enlarge the disk, move any backup to another one, or delete files that you no longer need',
   stores: 'it shrinks with the state topics',
   ensemble: 'lower ensemble.snapCount, or run threadkeeper purge',
 };
