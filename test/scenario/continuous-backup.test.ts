@@ -158,16 +158,21 @@ t('restore --at gives an earlier moment, which starts only with a new location',
 });
 
 t('a copy of the data directory that has fallen behind is refused, and so is an unrelated directory', async () => {
-  await (await open()).stop();
+  const first = await open();
+  await order(first, 'earlier');
+  await first.stop();
   fs.cpSync(at('data'), at('copy'), { recursive: true });
+  const copied = () => fs.readFileSync(at(SEGMENT.replace('data', 'copy')), 'hex');
+  const before = copied();
   const runtime = await open();
   await order(runtime, 'later');
   await runtime.stop();
   await assert.rejects(() => open({}, 'copy'), /is older than the backup.*move the directory away/);
   fs.rmSync(at('copy/threadkeeper.continuous'));
   await assert.rejects(() => open({}, 'copy'), /is not the source of the backup/);
+  assert.is(copied(), before);
   lose('copy');
-  assert.equal(await idsIn(await open({}, 'copy')), ['later']);
+  assert.equal(await idsIn(await open({}, 'copy')), ['earlier', 'later']);
 });
 
 t('after keepMs, deleted data has left the backup, and the newest moment is whole', async () => {

@@ -2,6 +2,7 @@ import { readdirSync, rmSync, statSync } from 'node:fs';
 import { adler32 } from '../../../../../core/ensemble/jute/adler32.ts';
 import { SnapshotWriter } from '../../../../../core/ensemble/tree/snapshot-writer.ts';
 import { toEpoch, toZxid } from '../../../../../core/kit/zxid.ts';
+import { ENSEMBLE_DEFAULTS } from '../../../../../runtime/ensemble/replica/ensemble-config.ts';
 import {
   LogFencedError,
   SnapshotUnusableError,
@@ -9,7 +10,7 @@ import {
   TruncateImpossibleError,
 } from '../../../../../runtime/ensemble/storage/errors.ts';
 import { LOG_TEMPORARY } from '../../../../../runtime/ensemble/storage/file-names.ts';
-import { meteredFileSystem } from '../../../../../runtime/ensemble/storage/file-storage.ts';
+import { meteredFileSystem, openReplicaFiles } from '../../../../../runtime/ensemble/storage/file-storage.ts';
 import { nodeFileSystem } from '../../../../../runtime/ensemble/storage/file-system.ts';
 import type { RecoveredState, SnapshotSink } from '../../../../../runtime/ensemble/storage/replica-storage.ts';
 import { faultyDisk, ReplicaDirectory, TestReplica } from '../../../../support/storage.ts';
@@ -259,6 +260,26 @@ storage('without forceSync entries are durable at once, and are still recovered'
   );
   await replica.storage.close();
   assert.is(new TestReplica(directory).state.lastZxid, 10);
+});
+
+storage('a start purges with an interval, but not with autopurgeIntervalHours 0', async () => {
+  const replica = new TestReplica(directory, { settings: { autopurgeIntervalHours: 0 } });
+  for (let zxid = 1; zxid <= 5; zxid++) {
+    await replica.log(zxid);
+    await snapshot(replica, zxid);
+  }
+  await replica.storage.close();
+  for (const autopurgeIntervalHours of [0, 24]) {
+    await openReplicaFiles({
+      place: { replicaPath: directory.path, logPath: directory.path },
+      listener: { onDurable() {}, onFenced() {} },
+      settings: { ...ENSEMBLE_DEFAULTS, autopurgeIntervalHours },
+      isAlone: true,
+      log() {},
+      onLogSynced() {},
+    }).storage.close();
+    assert.is(readdirSync(directory.version2).includes('snapshot.1'), autopurgeIntervalHours === 0);
+  }
 });
 
 storage('with autopurgeIntervalHours, snapshots remove no old files, but purge does', async () => {
