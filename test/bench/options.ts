@@ -72,7 +72,7 @@ export const HELP = `npm run bench -- <name> [options]
   --repeats N          starts of each side (3; start: 15; testing: 100; kafka, keys: 2; long-requests: 9 rounds)
   --seconds S          measured seconds of a row (5)
   --warmup S           seconds before them (2; zookeeper, kafka: 20)
-  --only TEXT          only rows whose name contains TEXT (handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
+  --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
   --baseline DIR       start, keys, commits: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows

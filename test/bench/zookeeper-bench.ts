@@ -13,7 +13,8 @@ import { threadkeeper } from './sides/threadkeeper.ts';
 
 export async function zookeeperBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
-  const rows = [...OFFERED_ROWS, ...LOAD_ROWS].filter((row) => row.name.includes(options.only));
+  const parts = options.only.split('|');
+  const rows = [...OFFERED_ROWS, ...LOAD_ROWS].filter(({ name }) => parts.some((part) => name.includes(part)));
   const say = (line: string) => void process.stderr.write(`${line}\n`);
   const samples: { ours: Sample[]; theirs: Sample[] } = { ours: [], theirs: [] };
   const entrants = [

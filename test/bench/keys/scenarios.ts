@@ -241,6 +241,8 @@ async function longWorkflows(
       return performance.now() - beganMs;
     });
   const large = (): Promise<number> => time(200, { padding: 1000 });
+  // Short runs of many callers leave the code for one long run cold.
+  for (let steps = 0; steps < WARM_UP_RUNS * warmup; steps += 200) await large();
   const samples: Figures[] = [];
   while (wanted.has('large') && samples.length < 3 * seconds) samples.push({ large: await large() });
   for (const steps of LENGTHS) if (wanted.has(`steps${steps}`)) samples.push({ [`steps${steps}`]: await time(steps) });
