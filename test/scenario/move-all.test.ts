@@ -3,6 +3,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Kafka } from 'kafkajs';
+import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
 import { RecordBatchWriter } from '../../core/events/records/record-batch-writer.ts';
@@ -520,6 +521,71 @@ t('a move says how many processes it can feed, grows on request, and events grow
   assert.equal([await partitionsIn(app), await partitionsIn(cluster)], [4, 6]);
   for (const key of 'abcdefgh') await count(key, 1);
   await count('ada', 3);
+});
+
+for (const [how, from, to] of [
+  ['cancel', 'log', 'kafka'],
+  ['cancel', 'kafka', 'log'],
+  ['erase', 'kafka', 'log'],
+] as const)
+  t(`a move to ${to} is refused until ${how} has taken effect, and later events run whatever their time`, async () => {
+    const drop = (key: string) => (how === 'erase' ? app.erase(key) : app.cancel('counter', { key }));
+    const address = [to === 'kafka' ? '--to' : '--from', `kafka://${broker}`];
+    await restart(from);
+    await count('bob', 1);
+    await app.pause('counter');
+    await restart(from);
+    await app.publish('orders', event('ada', 'dropped'));
+    await drop('ada');
+    for (const what of ['--all', 'counter.state'])
+      assert.match(await events('move', what, ...address), /^1 .*counter has not skipped .* events drain/s);
+    assert.is(app.pipelines.heldFor, null);
+    await app.resume('counter');
+    await app.pipelines.drain('counter');
+    await app.pause('counter');
+
+    // These keep the next mark open, and it covers none of them.
+    await restart(from);
+    await app.publish(
+      'orders',
+      [...'abcdefgh'].map((key) => event(key, 'other')),
+    );
+    await drop('eve');
+    const kafka = new Kafka({ brokers: [from === 'kafka' ? broker : `127.0.0.1:${ownPort}`], logLevel: 0 });
+    const producer = kafka.producer({ createPartitioner: () => () => partitionOfKey('eve', 2) });
+    await producer.connect();
+    const timestamp = String(Date.now() - 600_000);
+    await producer.send({ topic: 'orders', messages: [{ key: 'eve', value: '"backdated"', timestamp }] });
+    await producer.disconnect();
+    await moveAll(to);
+    await restart(to);
+    await app.resume('counter');
+    await app.publish('orders', event('eve', 'last'));
+    await eventually(() => calls.includes('last'));
+    assert.equal(
+      calls.filter((data) => data !== 'other'),
+      ['bob', 'backdated', 'last'],
+    );
+  });
+
+t('a cancel after a move covers a long backlog that was read before it', async () => {
+  const limit = (perTenant: { readonly perSecond?: number }): void => {
+    flow = { ...flow, pipelines: [{ ...COUNTER, handler: { ...COUNTER.handler, limits: { perTenant } } }] };
+  };
+  limit({ perSecond: 0.0001 });
+  await restart('log');
+  await count('acme/1', 1);
+  await app.publish('orders', new Array(1500).fill(event('acme/1', 'dropped')));
+  await eventually(() => app.pipelines.status().pipelines[0]?.stored === 1500, { withinMs: 60_000 });
+  await app.pause('counter');
+  await moveAll('kafka');
+  limit({});
+  await restart('kafka');
+  await app.cancel('counter', { key: 'acme/1' });
+  await app.resume('counter');
+  await app.publish('orders', event('acme/1', 'last'));
+  await eventually(() => calls.includes('last'), { withinMs: 60_000 });
+  assert.equal(calls, ['acme/1', 'last']);
 });
 
 t.run();

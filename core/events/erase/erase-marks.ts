@@ -17,8 +17,6 @@ export interface ErasedEnd {
   readonly end: number;
   readonly topic: string;
   readonly topicId: string | undefined;
-  /** Decides instead of `end` once the topic has moved. */
-  readonly atMs: number;
 }
 
 interface ErasedKeys {
@@ -42,6 +40,10 @@ export class EraseMarks {
 
   get isEmpty(): boolean {
     return this.#ends.size + this.#keys.size === 0;
+  }
+
+  get ends(): readonly ErasedEnd[] {
+    return [...this.#ends.values()];
   }
 
   /** Commit them in order, because hashes without an end are removed. */
@@ -81,15 +83,14 @@ export class EraseMarks {
   }
 
   cover(delivery: Delivery): boolean {
-    const { key, partition, offset, timeMs = Infinity } = delivery;
+    const { key, partition, offset } = delivery;
     if (key === null || this.#ends.size === 0) return false;
     let [hashed, hash] = ['', ''];
     for (const [name, { salt, prefixLength, hashes }] of this.#keys) {
       const text = salt + key.slice(0, prefixLength);
       if (text !== hashed) [hashed, hash] = [text, this.#hashOf(text)];
       const mark = hashes.has(hash) ? this.#ends.get(endName(idIn(name), partition)) : undefined;
-      if (mark === undefined) continue;
-      if (isSameTopic(mark, delivery) ? offset < mark.end : hasMoved(mark, delivery) && timeMs < mark.atMs) return true;
+      if (mark !== undefined && isSameTopic(mark, delivery) && offset < mark.end) return true;
     }
     return false;
   }
@@ -116,11 +117,6 @@ function endName(id: string, partition: number): string {
 
 function idIn(name: string): string {
   return name.split('/')[1] ?? '';
-}
-
-/** An id on Kafka is `<cluster>/<topic>`. A new one in the same cluster is a recreated topic, which has no erased events. */
-function hasMoved(mark: ErasedEnd, { topic, topicId }: Delivery): boolean {
-  return topic === mark.topic && topicId?.split('/')[0] !== mark.topicId?.split('/')[0];
 }
 
 function isSameTopic(

@@ -7,7 +7,9 @@
 
 import type { Delivery } from '../contracts.ts';
 import { timerIn } from '../state/key-record.ts';
+import type { StoredEvent } from '../state/record-format.ts';
 import { isOutcome } from '../tasks/task-record.ts';
+import { STAMPS_PER_MS } from '../tenants/lane.ts';
 
 /** The names of all marks. */
 export const CANCEL_NOTES = { from: 'c/', before: 'c0', limit: Infinity } as const;
@@ -57,12 +59,12 @@ export function hasOffset(mark: CancelMark, { offset, topic, topicId }: Delivery
   return offset >= 0 && topic === mark.topic && topicId?.endsWith(mark.topicId ?? '') !== false;
 }
 
-/** @param sinceMs  when it began to wait in the backlog, of which a cancel reads only a part */
-export function covers(mark: CancelMark, delivery: Delivery, sinceMs = Infinity): boolean {
+/** @param stored  has the time at which it began to wait in the backlog, of which a cancel reads only a part */
+export function covers(mark: CancelMark, delivery: Delivery, stored?: StoredEvent | null): boolean {
   if (!isSelected(mark, delivery)) return false;
-  const { partition, offset, timeMs = Infinity, event } = delivery;
+  const { partition, offset, event } = delivery;
   if (hasOffset(mark, delivery)) return offset < (mark.ends[partition] ?? 0);
-  return mark.redriven.includes(event.id) || (offset >= 0 ? timeMs : sinceMs) < mark.atMs;
+  return mark.redriven.includes(event.id) || (stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS < mark.atMs;
 }
 
 /** Where processes share a pipeline, each knows only how far its own partitions are read. So each partition gets a mark. */
@@ -96,8 +98,8 @@ export class CancelMarks {
     if (marks?.size === 0) this.#byKey.delete(key);
   }
 
-  cover(delivery: Delivery, sinceMs?: number): boolean {
-    for (const mark of this.#byKey.get(delivery.key)?.values() ?? []) if (covers(mark, delivery, sinceMs)) return true;
+  cover(delivery: Delivery, stored?: StoredEvent | null): boolean {
+    for (const mark of this.#byKey.get(delivery.key)?.values() ?? []) if (covers(mark, delivery, stored)) return true;
     return false;
   }
 }

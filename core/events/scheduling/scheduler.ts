@@ -927,7 +927,7 @@ export class Scheduler {
 
   #cancelIfMarked(event: PendingEvent, now: Instant): boolean {
     if (this.marks.size === 0 || !event.kind.isCancellable) return false;
-    if (!this.marks.cover(event.delivery, (event.stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS)) return false;
+    if (!this.marks.cover(event.delivery, event.stored)) return false;
     event.isCancelled = true;
     this.cancelled.add(event);
     this.#expire(event, now);

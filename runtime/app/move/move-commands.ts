@@ -33,6 +33,7 @@ import {
 } from '../../events/move/move-by-address.ts';
 import { HAS_MEMBERS } from '../../events/move/move-sides.ts';
 import { type MoveProgress, type MoveReport, TopicCopy } from '../../events/move/move-topic.ts';
+import { OpenMarks } from '../../events/move/open-marks.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { type CopyReport, copyRegistry } from '../../events/registry/copy-registry.ts';
 import { externalApi } from '../../events/registry/external-registry.ts';
@@ -114,6 +115,7 @@ class MoveOfAll {
   readonly #to: Side;
   readonly #routes = new Map<string, Route>();
   readonly #copies = new Map<string, TopicCopy>();
+  readonly #marks = new Map<string, OpenMarks>();
 
   constructor(request: AllRequest, context: CommandContext) {
     this.#request = request;
@@ -130,11 +132,14 @@ class MoveOfAll {
     if (this.#to === 'kafka') await this.#grow(this.#request.partitions ?? 1);
     yield* this.#addTopics(() => this.#copySchemas());
     yield* this.#copy();
+    // Also before the pause, so that a refusal seldom stops the application.
+    await this.#checkMarks();
     // A first dead letter may create its topic while the pipelines drain.
     do await this.#store('closing');
     while (yield* this.#addTopics());
     await this.#untilTransactionsEnd();
     yield* this.#copy();
+    await this.#checkMarks();
     const topics = await this.#finish();
     const schemas = await this.#copySchemas();
     await this.#store('closed');
@@ -281,6 +286,17 @@ class MoveOfAll {
 
   async *#copy(): AsyncGenerator<AllProgress> {
     for (const [topic, copy] of this.#copies) for await (const progress of copy.copy()) yield { ...progress, topic };
+  }
+
+  async #checkMarks(): Promise<void> {
+    const { pipelines, signal } = this.#context;
+    for (const [topic, { source }] of this.#routes) {
+      const marks = this.#marks.get(topic) ?? new OpenMarks(topic, source, signal);
+      this.#marks.set(topic, marks);
+      const refusal = await marks.refusal((read) => this.#routes.get(read)?.source);
+      if (refusal !== null)
+        throw new RangeError(pipelines.heldFor === null ? refusal : `run events move --abort first: ${refusal}`);
+    }
   }
 
   async #store(step: 'closing' | 'closed'): Promise<void> {

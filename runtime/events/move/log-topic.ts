@@ -17,6 +17,7 @@ const READ_BYTES = 256 << 10;
 
 export class LogTopic implements MoveSide {
   readonly name: string;
+  readonly id: string;
   readonly settings: MoveSide['settings'];
   readonly #log: EventLog;
   readonly #topic: TopicLog;
@@ -25,6 +26,7 @@ export class LogTopic implements MoveSide {
     this.#log = log;
     this.#topic = topic;
     this.name = `topic ${topic.name}`;
+    this.id = topic.id;
     this.settings = topic.settings;
   }
 

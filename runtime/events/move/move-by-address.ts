@@ -11,6 +11,7 @@ import { KafkaSource, KafkaTarget, loadKafkaClient } from './kafka-topic.ts';
 import { LogTarget, LogTopic } from './log-topic.ts';
 import type { MoveSide, MoveTarget } from './move-sides.ts';
 import { type MoveProgress, type MoveReport, moveTopic } from './move-topic.ts';
+import { OpenMarks } from './open-marks.ts';
 
 export interface MoveRequest {
   /** Its name here. */
@@ -61,6 +62,7 @@ export async function* moveByAddress(
     route = await (direction === 'to' ? routeToKafka : routeFromKafka)({ topic, address, log });
     if (route === null)
       throw new RangeError(`there is no topic ${address.topic ?? topic} at ${address.options.brokers.join(',')}`);
+    await checkMarks(new OpenMarks(topic, route.source, context.signal), direction, { address, log });
     for await (const piece of moveTopic({ source: route.source, target: await route.open(), ...context }))
       yield piece.type === 'report' ? { ...piece, stateTopics: await stateTopicsOf(piece, log) } : piece;
   } catch (error) {
@@ -68,6 +70,25 @@ export async function* moveByAddress(
   } finally {
     await route?.close();
   }
+}
+
+/** @throws RangeError */
+async function checkMarks(
+  marks: OpenMarks,
+  direction: MoveRequest['direction'],
+  { address, log }: Omit<RouteOptions, 'topic'>,
+): Promise<void> {
+  const routes: (Route | null)[] = [];
+  const sourceOf = async (topic: string): Promise<MoveSide | undefined> => {
+    if (direction === 'to') {
+      const found = await log.findTopic(topic);
+      return found === null ? undefined : new LogTopic(log, found);
+    }
+    routes.push(await routeFromKafka({ topic, address: { ...address, topic: null }, log }));
+    return routes.at(-1)?.source;
+  };
+  const refusal = await marks.refusal(sourceOf).finally(() => Promise.all(routes.map((route) => route?.close())));
+  if (refusal !== null) throw new RangeError(refusal);
 }
 
 /** A pipeline is a group with the same name. */

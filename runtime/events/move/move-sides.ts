@@ -12,6 +12,8 @@ export interface MovedGroup {
 export interface MoveSide {
   /** For messages: `topic orders`, and where. */
   readonly name: string;
+  /** The topic's id on this side. */
+  readonly id: string;
   readonly settings: Deletion & { readonly partitions: number };
   /** By partition, the offset after the last record, now. */
   ends(): Promise<readonly number[]>;

@@ -86,7 +86,7 @@ export class Cancels {
     intake.feed.loadDelayedOf(key, (delivery) => isSelected({ key, id }, delivery));
     const backlog = intake.feed.backlogOf(key);
     const stored = [
-      ...(intake.hasAllPartitions ? [] : intake.store.redrivenOf(key)),
+      ...(intake.hasAllPartitions ? [] : intake.store.waitingOf(key)),
       ...backlog.map(({ delivery }) => delivery),
     ];
     const atMs = seams.clock.now();

@@ -62,11 +62,11 @@ export class ErasedUnread {
   }
 
   async #positions() {
-    const { intake, seams } = this.#options;
+    const { intake } = this.#options;
     const { subscription, topic } = intake;
     const asked = (subscription.hasOffsets ? intake.partitions : []).map(async (partition) => {
       const { end, unsettled, topicId } = await subscription.offsetsOf(partition);
-      return { partition, end, unsettled, topic: topic.name, topicId, atMs: seams.clock.now() };
+      return { partition, end, unsettled, topic: topic.name, topicId };
     });
     return await Promise.all(asked);
   }

@@ -14,11 +14,11 @@ import {
   AS_DELAYED,
   deliveryIn,
   EVENT_BYTES,
-  headOf,
   type Note,
   type StoredEvent,
   type StoreRecord,
   storeEvent,
+  usualKeyIn,
   type WaitingEntry,
   type WaitingEvent,
   type WaitingHead,
@@ -120,12 +120,12 @@ export class PipelineStore {
     return this.mirror.read((records) => records.delayedOf(key, matches));
   }
 
-  /** The unfinished redriven events of a key, in the partitions of all processes. */
-  redrivenOf(key: string | null): Delivery[] {
-    const isRedriven = ({ text }: WaitingEntry): boolean => headOf(text).seek === ANY_SEEK;
+  /** The delayed and queued events of a key, in the partitions of all processes. */
+  waitingOf(key: string | null): Delivery[] {
+    const mayMatch = ({ text }: WaitingEntry): boolean => (usualKeyIn(text) ?? key) === key;
     const homes = Object.keys(this.mirror.counts.partitions).map(Number);
-    const queued = this.mirror.read((records) => homes.flatMap((home) => records.queued(home).filter(isRedriven)));
-    return [...this.delayedOf(key, isRedriven), ...queued]
+    const queued = this.mirror.read((records) => homes.flatMap((home) => records.queued(home).filter(mayMatch)));
+    return [...this.delayedOf(key), ...queued]
       .map(({ text }) => deliveryIn(text))
       .filter((delivery) => delivery.key === key);
   }

@@ -5,10 +5,10 @@
  *     open ──close──▶ a pull that has such a key waits ──open(ends)──▶ drops the key's events below the ends
  */
 
-import { createHash } from 'node:crypto';
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
 import { EraseMarks } from '../../../../../core/events/erase/erase-marks.ts';
+import { erasedKeyHash } from '../../../shared/erased-key-hash.ts';
 
 interface PartitionEnd {
   readonly end: number;
@@ -24,7 +24,7 @@ interface Backlog {
 
 export class KeyGate {
   /** What the store knows of erases, also of those by other or earlier processes. */
-  readonly marks = new EraseMarks((text) => createHash('sha256').update(text).digest().toString('base64', 0, 12));
+  readonly marks = new EraseMarks(erasedKeyHash);
   #closed: { readonly keys: KeyMatcher; readonly opened: Promise<void>; open(): void } | null = null;
   readonly #passing = new Set<Promise<void>>();
   #backlogs: readonly Backlog[] = [];

@@ -336,7 +336,7 @@ export class StoreFeed {
   /** Gives the scheduler those that its marks cover, and it drops them. @returns how many */
   cancelBacklog(events: ReturnType<StoreFeed['backlogOf']>): number {
     const { scheduler, seams } = this.#options;
-    const covered = events.filter(({ delivery }) => scheduler.marks.cover(delivery));
+    const covered = events.filter(({ delivery, stored }) => scheduler.marks.cover(delivery, stored));
     scheduler.restore(covered, instantOf(seams.clock));
     return covered.length;
   }

@@ -649,7 +649,7 @@ export class Sink implements IntakeReader {
   }
 
   onMarks(): void {
-    this.#cancels.stop(({ delivery }) => this.#scheduler.marks.cover(delivery));
+    this.#cancels.stop(({ delivery, stored }) => this.#scheduler.marks.cover(delivery, stored));
   }
 
   onLeaving(): void {

@@ -7,7 +7,7 @@ import { unchecked } from '../../../../support/unchecked.ts';
 
 const t = suite('erase marks');
 
-const END = { topic: 'jobs', topicId: 'cluster/first', partition: 0, end: 10, atMs: 1000 };
+const END = { topic: 'jobs', topicId: 'cluster/first', partition: 0, end: 10 };
 
 function newMarks(): EraseMarks {
   const marks = new EraseMarks((text) => text);
@@ -15,13 +15,11 @@ function newMarks(): EraseMarks {
   return marks;
 }
 
-t('they cover the events below the ends, or the earlier ones once the topic has moved', () => {
+t('they cover the events below the ends, and none once the topic has moved', () => {
   const covers = (changed: object) => newMarks().cover(unchecked({ ...END, key: 'acme/1', offset: 9, ...changed }));
-  assert.equal([{}, { topicId: 'second', offset: 50, timeMs: 999 }].map(covers), [true, true]);
+  assert.ok(covers({}));
   assert.equal(
-    [{ offset: 10 }, { key: 'acme' }, { key: null }, { partition: 2 }, { topicId: 'second', timeMs: 1001 }].filter(
-      covers,
-    ),
+    [{ offset: 10 }, { key: 'acme' }, { key: null }, { partition: 2 }, { topicId: 'second', timeMs: 1 }].filter(covers),
     [],
   );
 });
