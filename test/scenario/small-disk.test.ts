@@ -533,4 +533,30 @@ t('a seek to the start keeps the waiting events that have left the topic', async
   assert.equal(handled, ['other', 'parked']);
 });
 
+for (const priorities of [false, true])
+  t(`runs that fill the disk can be cancelled and then expire, with priorities: ${priorities}`, async () => {
+    const flow = defineWorkflow({
+      name: 'flow',
+      version: 1,
+      startOn: 'numbered',
+      keepMs: DAY_MS,
+      priorities,
+      run: (_, { waitFor }) => waitFor('approved'),
+    });
+    const runtime = await begin({ pipelines: [{ name: 'flow', topic: 'flow', inFlightMax: 256, handler: flow }] });
+    const runs = runsOf(runtime, flow);
+    await runtime.publish('flow', numbered(0, 300, 300));
+    await eventually(() => statusOf(runtime, 'flow')?.keys === 300);
+    await reach(runtime, 'last');
+    await assert.rejects(runs.cancel('k0'), /the disk is full/);
+    await reach(runtime, 'critical');
+    await assert.rejects(runs.send('k0', 'approved'), /the disk is full/);
+    await runs.cancel('k0');
+    assert.is(await runs.cancel({ prefix: 'k' }), 299);
+    assert.is((await runs.counts()).cancelled, 300);
+    Date.now = () => now() + 2 * DAY_MS;
+    await runtime.resume('flow');
+    await eventually(() => statusOf(runtime, 'flow')?.keys === 0);
+  });
+
 t.run();

@@ -12,7 +12,7 @@ export function sizeText(bytes: number): string {
 
 /** A run that cannot finish never expires, so waiting or a lower `keepMs` may free nothing. */
 const WAY_OUT =
-  'Only finished runs expire: delete other files, enlarge the disk, or erase keys (threadkeeper events erase)';
+  'Only finished runs expire: delete other files, enlarge the disk, cancel runs, or erase keys (threadkeeper events erase)';
 
 const EFFECTS = {
   full: 'New events are refused until there is space',

@@ -166,6 +166,13 @@ export class Scheduler {
     return parked + blocked + delayed;
   }
 
+  /** How many of the other `credits` match. It looks at every queue. */
+  countCredits(matches: (delivery: Delivery) => boolean): number {
+    const counts = (event: PendingEvent): boolean =>
+      event.hasCredit && event.status !== 'parked' && event.status !== 'blocked' && matches(event.delivery);
+    return this.#queues.all().reduce((sum, queue) => sum + queue.events().filter(counts).length, 0);
+  }
+
   /** Events that the runner or the committer has. */
   get out(): number {
     return this.#active + this.counts.committing;

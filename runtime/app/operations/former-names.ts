@@ -3,6 +3,7 @@
  * A newer guest repeats a call with the former name if its owner does not know the new one.
  */
 
+import { isRunCancel } from '../../../core/events/envelope/run-cancel.ts';
 import { unknownPipelineIn } from '../../../core/events/results/unknown-pipeline.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { PipelineConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
@@ -25,7 +26,7 @@ export function withFormerName<Params>(params: Params, error: unknown, all: Pipe
 /** The cancel of a run names its pipeline in its data, and the worker that reads it later may know only the former name. */
 export function withFormerAddress<Event>(event: Event, all: PipelineNames): Event {
   const { type, data } = propertiesOf(event);
-  if (type !== 'threadkeeper.run.cancel') return event;
+  if (!isRunCancel({ type })) return event;
   const { pipeline } = propertiesOf(propertiesOf(data).to);
   const formerly = formerNameOf(pipeline, all);
   return formerly === undefined ? event : { ...event, data: { ...propertiesOf(data), to: { pipeline, formerly } } };

@@ -649,7 +649,7 @@ export class EventLog implements EventLogAccess {
       ...kept,
       partitions: await this.#partitionsOf(name, kept, () => topic.settings),
       budget: this.#budget,
-      diskRefusal: () => this.upkeep.refusalOf(topic, this.#budget.taken),
+      diskRefusal: (events) => this.upkeep.refusalOf(topic, events, this.#budget.taken),
       transactions: this.#transactions,
       clock: this.#options.seams.clock,
       subscribe: (group) =>

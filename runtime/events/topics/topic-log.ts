@@ -41,7 +41,7 @@ export interface TopicLogOptions {
   readonly partitions: readonly Partition[];
   readonly budget: ByteBudget;
   /** Why the disk has no room for the publishes that hold the budget; null if it has. */
-  readonly diskRefusal: () => string | null;
+  readonly diskRefusal: (events: readonly CloudEvent[]) => string | null;
   readonly transactions: Transactions;
   readonly clock: Clock;
   readonly subscribe: (group: string) => Subscription;
@@ -164,7 +164,7 @@ export class TopicLog implements Propagator {
     try {
       await this.#options.budget.take(bytes, signal);
       taken = bytes;
-      const refusal = events.length === 0 ? null : this.#options.diskRefusal();
+      const refusal = events.length === 0 ? null : this.#options.diskRefusal(events);
       if (refusal !== null) throw new PublishRefusedError(new OwnerError('DISK_FULL', refusal), events);
       if (this.#looksForRepetitions) await this.#windowsReady(routed);
       const { shares, pending } = this.#admit(routed, 'publish');

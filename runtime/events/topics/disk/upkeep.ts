@@ -2,6 +2,8 @@
 
 import { isAtLeast, NO_SPACE_RULES, type SpaceRules } from '../../../../core/events/disk/disk-level.ts';
 import { FIXES, fixOfTopic } from '../../../../core/events/disk/disk-text.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { isRunCancel } from '../../../../core/events/envelope/run-cancel.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
@@ -75,8 +77,9 @@ export class Upkeep {
     return { ...NO_SPACE_RULES, ...this.disk?.rules, isState };
   }
 
-  /** Why the topic takes no publish now. State, dead letters and replies finish work, so they may use the reserve. */
-  refusalOf(topic: TopicLog, comingBytes: number): string | null {
+  /** Why the topic takes no publish now. State, dead letters, replies and cancels finish work, so they may use the reserve. */
+  refusalOf(topic: TopicLog, events: readonly CloudEvent[], comingBytes: number): string | null {
+    if (events.every(isRunCancel) && this.disk?.fits(0, comingBytes)) return null;
     const isForNewEvents = (this.#purposes.get(topic) ?? 'events') === 'events';
     return isForNewEvents ? (this.disk?.problemAt('full', comingBytes) ?? null) : null;
   }

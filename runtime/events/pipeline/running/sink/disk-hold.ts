@@ -5,6 +5,7 @@
  */
 
 import { SMALL_COMMIT_BYTES, SMALL_DISK_BYTES, unwrittenBytesFor } from '../../../../../core/events/disk/disk-level.ts';
+import { isRunCancel } from '../../../../../core/events/envelope/run-cancel.ts';
 import { DiskRoom } from '../../event-path/commit/disk-room.ts';
 import { taskCountsOf } from '../../key-features/tasks/task-status.ts';
 import type { Tasks } from '../../key-features/tasks/tasks.ts';
@@ -41,6 +42,10 @@ export class DiskHold {
     return holdsTasks ? disk.problemAt('full') : null;
   }
 
+  get isCritical(): boolean {
+    return this.#options.intake.topic.propagator.diskGate?.problemAt('critical') != null;
+  }
+
   /** @returns what may start */
   step(elapsedMs: number): 'everything' | 'timers' | 'nothing' {
     const { scheduler, topic } = this.#options.intake;
@@ -62,7 +67,10 @@ export class DiskHold {
     const disk = topic.propagator.diskGate;
     if (room.problem !== null) return true;
     if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return false;
-    const hasBacklog = scheduler.credits - scheduler.creditsAside + feed.backlog.size > (tasks ? HARMLESS_EVENTS : 0);
-    return hasBacklog && (store.mirror.isSaveLate || disk.problemAt('critical') !== null);
+    const excess = scheduler.credits - scheduler.creditsAside + feed.backlog.size - (tasks ? HARMLESS_EVENTS : 0);
+    if (excess <= 0) return false;
+    if (store.mirror.isSaveLate) return true;
+    // Cancels are a way out, so they don't count.
+    return this.isCritical && excess > scheduler.countCredits(({ event }) => isRunCancel(event));
   }
 }

@@ -725,7 +725,8 @@ export class Sink implements IntakeReader {
 
   /** Moves waiting events to the index, so that the events behind them can be read. */
   #makeRoom(now: Instant, pass: Pass): void {
-    if (!pass.waitsForDisk) this.intake.readAhead(now);
+    // In the index, cancels would count as a backlog, which such a disk holds.
+    if (!pass.waitsForDisk && !this.#disk.isCritical) this.intake.readAhead(now);
     pass.isBlocked = !this.isPaused && this.#isBlocked;
     if (pass.isBlocked) this.#scheduler.relieve(now.elapsedMs, this.#options.runner.load.meanMs ?? 0);
   }
