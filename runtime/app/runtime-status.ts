@@ -32,7 +32,7 @@ export interface RuntimeStatus {
   readonly awaitsWorker?: true;
   /** What removed or changed pipelines have left behind. Absent if nothing. */
   readonly leftBehind?: readonly Mismatch[];
-  /** The disk of the data directory. Absent unless the event log has files there. */
+  /** The disk of the data directory. Absent unless the event log has files there, or a pipeline uses Kafka. */
   readonly disk?: DiskStatus;
   /** The continuous backup. Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;

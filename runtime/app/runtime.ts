@@ -28,6 +28,7 @@ import { busAddressOf } from '../client/bus-client.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
+import type { DiskStatus } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
 import type { Config, RunningConfig } from '../events/pipeline/base/config/pipeline-config.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
@@ -139,6 +140,7 @@ export class Runtime extends Operations {
   #eventLog: Promise<EventLog> | null = null;
   #brokerLags: BrokerLags | null = null;
   #openLog: EventLog | null = null;
+  #storeDisk: (() => DiskStatus | null) | undefined;
   #kafka: KafkaController | null = null;
   #registry: RegistryServer | null = null;
   readonly #clients = new Set<ObservableClient>();
@@ -434,7 +436,7 @@ export class Runtime extends Operations {
     const leftBehind = this.#catalog?.leftBehind ?? [];
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
-    const disk = this.#openLog?.upkeep.disk?.status;
+    const disk = this.#openLog?.upkeep.disk?.status ?? this.#storeDisk?.();
     // Each process measures for its report.
     if (this.allProcesses === null) await this.#pipelines?.measureWork();
     const { pipelines = [], topics = [], ...rest } = this.#pipelines?.status() ?? {};
@@ -595,6 +597,7 @@ export class Runtime extends Operations {
     const wantsPipelines = begin.pipelines !== false && !this.#hasWorkersData;
     // Before `ready`: after it, clients may use up the file descriptors.
     const live = wantsPipelines ? await import('./live-config/live-config.ts') : null;
+    if (wantsPipelines) await this.#watchStoreDisk(loaded.config.ensemble);
     const pipelines = await this.#startPipelines(loaded, { ...begin, pipelines: wantsPipelines }, znodes);
     if (live === null) return;
     const { flags = {}, env, cwd } = begin;
@@ -616,6 +619,17 @@ export class Runtime extends Operations {
     });
     this.#liveConfig = liveConfig;
     processes?.share({ pipelines, liveConfig });
+  }
+
+  async #watchStoreDisk(config: Config['ensemble']): Promise<void> {
+    const storeDir = storeDirectoryOf(config);
+    if (storeDir === null) return;
+    const { watchStoreDisk } = await import('./store-disk.ts');
+    const directories = this.hasEventLog ? this.#replicas.config : { dataDir: storeDir, storeDir, servers: [] };
+    const isNeeded = (): boolean =>
+      this.#eventLog === null &&
+      this.#pipelines?.config.pipelines.some(({ topic }) => this.#pipelines?.externalTopic(topic)) === true;
+    this.#storeDisk = watchStoreDisk(directories, { isNeeded, log: this.#log, signal: this.#ending.signal });
   }
 
   async #startPipelines(
@@ -750,6 +764,7 @@ export class Runtime extends Operations {
       const eventLog = this.#openLog?.report();
       return {
         ...pipelines.status(),
+        storeDisk: this.#storeDisk?.() ?? undefined,
         brokerLags: this.#brokerLags?.report() ?? [],
         ...(eventLog === undefined ? {} : { eventLog }),
         ...(this.#backup === undefined ? {} : { backup: this.#backup.status }),

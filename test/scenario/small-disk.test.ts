@@ -13,6 +13,7 @@ import { removeHandled } from '../../runtime/events/topics/disk/handled-retentio
 import { numbered } from '../support/event-runtime.ts';
 import { eventually } from '../support/eventually.ts';
 import { bytesIn } from '../support/folder-bytes.ts';
+import { findFreePorts } from '../support/free-ports.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -557,6 +558,38 @@ for (const priorities of [false, true])
     Date.now = () => now() + 2 * DAY_MS;
     await runtime.resume('flow');
     await eventually(() => statusOf(runtime, 'flow')?.keys === 0);
+  });
+
+for (const whose of ['its own', 'an external'])
+  t(`the disk of the stores is watched with all topics on Kafka, and ${whose} ensemble`, async () => {
+    const [kafkaPort = 0, metricsPort = 0] = await findFreePorts(2);
+    const cluster = await start({
+      config: { ensemble: { replicas: 1, clientPort: 0, inMemory: true, kafkaPort } },
+      log: () => {},
+    });
+    try {
+      const ensemble =
+        whose === 'its own'
+          ? { dataDir: directory.path, replicas: 1, clientPort: 0, metricsPort }
+          : { connect: cluster.connectString, storeDir: join(directory.path, 'new'), metricsPort };
+      const propagator = { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}` } };
+      const runtime = await begin({ ensemble, propagator, pipelines: [COUNTER] });
+      level = 'full';
+      await eventually(() => lines.some((line) => /running out.*14.0 MiB.*stores of keys/.test(line)));
+      const status = await runtime.status();
+      assert.match(formatStatus(status), /the disk is running out/);
+      assert.ok(findingsOfProcess(status).some(({ label }) => label === 'Disk low'));
+      await eventually(async () =>
+        /disk_low\S* 1/.test(await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text()),
+      );
+      await runtime.publish('counts', numbered(0, 1, 1));
+      await eventually(async () => (await runtime.stateOf('counter', 'k0')) === 1);
+      await reach(runtime, 'ok');
+      assert.is((await runtime.status()).disk?.state, 'ok');
+    } finally {
+      await running?.stop();
+      await cluster.close();
+    }
   });
 
 t.run();

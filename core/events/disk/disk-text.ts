@@ -22,14 +22,19 @@ const EFFECTS = {
 
 interface DiskPlace extends DiskSpace {
   readonly path: string;
-  /** Null if it has only the ensemble's history. */
+  /** Null if it only warns. */
   readonly reserveBytes: number | null;
+  readonly hasStores: boolean;
 }
 
-export function diskProblem(level: DiskLevel, { path, freeBytes, totalBytes, reserveBytes }: DiskPlace): string | null {
+export function diskProblem(
+  level: DiskLevel,
+  { path, freeBytes, totalBytes, reserveBytes, hasStores }: DiskPlace,
+): string | null {
   if (level === 'ok') return null;
   const free = `${path} has ${sizeText(freeBytes)} of ${sizeText(totalBytes)} free`;
-  if (reserveBytes === null) return `the disk is running out: ${free}. Once it is full, its replicas refuse writes`;
+  if (reserveBytes === null)
+    return `the disk is running out: ${free}. Once it is full, ${hasStores ? 'the stores of keys cannot save, and pipelines may stop' : 'its replicas refuse writes'}`;
   if (level === 'low')
     return `the disk is running out: ${free}. Below ${sizeText(reserveBytes)}, new events are refused`;
   return `the disk is full: ${free}, and the reserve is ${sizeText(reserveBytes)}. ${EFFECTS[level]}`;

@@ -102,6 +102,7 @@ function* ownFamilies(view: ReplicaView, runtime: RuntimeReport | null): Generat
   yield* processFamilies();
   if (runtime !== null) yield* runtimeFamilies(runtime);
   if (runtime?.backup !== undefined) yield* backupFamilies(runtime.backup);
+  if (runtime?.storeDisk !== undefined) yield* familiesOf(DISK, [runtime.storeDisk], () => ({}));
   if (runtime?.eventLog !== undefined) yield* eventLogFamilies(runtime.eventLog, runtime.brokerLags);
   else if (runtime?.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
@@ -111,6 +112,7 @@ export function* connectedFamilies(runtime: PipelinesReport, isConnected: boolea
   yield gauge('threadkeeper_connected', 'Whether a server of the external ensemble is reachable', isConnected ? 1 : 0);
   yield* processFamilies();
   yield* runtimeFamilies({ replicas: [], ...runtime });
+  if (runtime.storeDisk !== undefined) yield* familiesOf(DISK, [runtime.storeDisk], () => ({}));
   if (runtime.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
 

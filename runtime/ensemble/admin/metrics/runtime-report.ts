@@ -70,6 +70,8 @@ export interface RuntimeReport {
   readonly brokerLags?: readonly { readonly group: string; readonly topic: string; readonly lag: number }[];
   /** Absent until something uses the event log. */
   readonly eventLog?: EventLogReport;
+  /** The disk, while no event log reports it. */
+  readonly storeDisk?: DiskStatus | undefined;
   /** Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;
 }
@@ -108,7 +110,10 @@ export interface BackupStatus {
 }
 
 /** The pipelines' part of the report. Empty while no pipeline runs. */
-export type PipelinesReport = Pick<RuntimeReport, 'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'backup'>;
+export type PipelinesReport = Pick<
+  RuntimeReport,
+  'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'storeDisk' | 'backup'
+>;
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });
 

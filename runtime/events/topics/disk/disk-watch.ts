@@ -38,6 +38,8 @@ export interface Volume {
 
 export interface DiskWatchOptions {
   readonly seams: Seams;
+  /** Without the event log, no reserve is kept. */
+  readonly onlyWarns?: boolean;
   readonly fixOf: (topic: string) => string;
   /** `rules` has changed. */
   readonly onChange: () => void;
@@ -60,7 +62,7 @@ export class DiskWatch {
   #logged: { readonly level: DiskLevel; readonly atMs: number } = { level: 'ok', atMs: 0 };
 
   constructor(volume: Volume, options: DiskWatchOptions) {
-    this.onlyWarns = volume.folders.every(({ holds }) => holds === 'ensemble');
+    this.onlyWarns = options.onlyWarns ?? volume.folders.every(({ holds }) => holds === 'ensemble');
     this.#volume = volume;
     this.#options = options;
   }
@@ -160,6 +162,7 @@ export class DiskWatch {
     return diskProblem(this.rules.level, {
       ...facts,
       path: this.#volume.path,
+      hasStores: this.#volume.folders.some(({ holds }) => holds === 'stores'),
       reserveBytes: this.onlyWarns ? null : reserveOf(facts),
     });
   }

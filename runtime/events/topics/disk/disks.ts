@@ -88,9 +88,9 @@ function volumesOf({ dataDir, storeDir, servers }: Directories): Volume[] {
   return [...volumes.values()];
 }
 
-/** A quota gives a folder its own size on a shared device. */
+/** A quota gives a folder its own size on a shared device. With `connect`, the path may be inaccessible. */
 function volumeIdOf(path: string): string {
-  return `${fs.statSync(path, { throwIfNoEntry: false })?.dev} ${spaceAt(path)?.totalBytes}`;
+  return `${fs.existsSync(path) && fs.statSync(path, { throwIfNoEntry: false })?.dev} ${spaceAt(path)?.totalBytes}`;
 }
 
 function nearestExisting(path: string): string {
