@@ -592,4 +592,42 @@ for (const whose of ['its own', 'an external'])
     }
   });
 
+t('seeks back keep the delayed events before their offset, and each runs once', async () => {
+  const handled: string[] = [];
+  const use = ({ id }: { id: string }): void => {
+    handled.push(id);
+    if (id === 'parked') throw new Error('no');
+  };
+  const config: Configuration = {
+    pipelines: [{ name: 'p', topic: 'in', handler: { use, retry: { attempts: 1 }, onPoison: 'park' } }],
+  };
+  let runtime = await begin(config);
+  const send = (id: string, more = {}) => runtime.publish('in', { type: 'job', id, partitionkey: id, ...more });
+  const seek = async (offset: number) => (await runtime.eventLog()).seek('in', 'p', { offset });
+  const later = { notbefore: new Date(now() + DAY_MS).toISOString() };
+  await send('a', later);
+  await send('parked');
+  for (const id of ['b', 'c']) await send(id, later);
+  await eventually(() => statusOf(runtime, 'p')?.stored === 4);
+  for (const offset of [2, 3, 4]) {
+    await seek(offset);
+    await runtime.pipelines.keys.catchUp('p', {});
+    runtime = await begin(config);
+    await eventually(() => statusOf(runtime, 'p')?.delayed === 3);
+  }
+  Date.now = () => now() + 2 * DAY_MS;
+  await send('last');
+  await eventually(() => handled.includes('last') && statusOf(runtime, 'p')?.stored === 0);
+  assert.equal(handled.sort(), ['a', 'b', 'c', 'last', 'parked']);
+
+  await send('cleared', { notbefore: '2999-01-01T00:00:00Z' });
+  await eventually(() => statusOf(runtime, 'p')?.stored === 1);
+  await runtime.pause('p');
+  await send('skipped');
+  await seek(7);
+  await runtime.resume('p');
+  await send('after');
+  await eventually(() => handled.includes('after') && statusOf(runtime, 'p')?.delayed === 0);
+});
+
 t.run();

@@ -9,6 +9,7 @@ import { propertiesOf } from '../../kit/properties.ts';
 import { EventZnodeError, type JsonFields, jsonBytes, parseJsonZnode, wholeNumber } from '../topics/json-znode.ts';
 import type { Assignment } from './assignment.ts';
 import type { GroupPosition, OffsetRange } from './offset-tracker.ts';
+import type { SeeksBack } from './seeks-back.ts';
 
 interface GroupState {
   /** Grows by one with each change of the assignment. */
@@ -38,6 +39,8 @@ export interface CommittedOffset extends GroupPosition {
   readonly seek?: number | undefined;
   /** The partition's start at that seek, unless it went to `end`. Waiting events below it stay, because they are not delivered again. */
   readonly keptBelow?: number | undefined;
+  /** Absent unless that seek went back. */
+  readonly seeksBack?: SeeksBack | undefined;
   /** No position note that counts is below this offset of the group's state topic. Absent if no member of the event log has written it. */
   readonly notesFrom?: number | undefined;
 }
@@ -73,7 +76,7 @@ export function membersOf(names: readonly string[], assignment: Assignment): Gro
   return members;
 }
 
-/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4,"keptBelow":3,"notesFrom":9}`; the last five are optional. */
+/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4,"keptBelow":3,"seeksBack":{…},"notesFrom":9}`; the last six are optional. */
 export function encodeOffset({
   offset,
   generation,
@@ -82,6 +85,7 @@ export function encodeOffset({
   client,
   seek,
   keptBelow,
+  seeksBack,
   notesFrom,
 }: CommittedOffset): Uint8Array {
   return jsonBytes({
@@ -92,6 +96,7 @@ export function encodeOffset({
     client,
     seek,
     keptBelow,
+    seeksBack,
     notesFrom,
   });
 }
@@ -106,9 +111,16 @@ export function parseOffset(path: string, data: Uint8Array): CommittedOffset {
     ahead: ranges(path, fields.ahead ?? []),
     ...(fields.seek === undefined ? {} : { seek: wholeNumber(path, fields, 'seek') }),
     ...(fields.keptBelow === undefined ? {} : { keptBelow: wholeNumber(path, fields, 'keptBelow') }),
+    ...(fields.seeksBack === undefined ? {} : { seeksBack: seeksBackIn(path, propertiesOf(fields.seeksBack)) }),
     ...(fields.notesFrom === undefined ? {} : { notesFrom: wholeNumber(path, fields, 'notesFrom') }),
     ...(fields.client === undefined ? {} : { client: clientNote(path, propertiesOf(fields.client)) }),
   };
+}
+
+function seeksBackIn(path: string, { topicId, steps }: JsonFields): SeeksBack {
+  if (typeof topicId !== 'string' || !Array.isArray(steps))
+    throw new EventZnodeError(path, 'seeksBack needs a topicId and steps');
+  return { topicId, steps: steps.map((step) => numbers(path, step)).map(([seek = 0, offset = 0]) => [seek, offset]) };
 }
 
 function clientNote(path: string, fields: JsonFields): ClientNote {

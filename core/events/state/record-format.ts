@@ -18,6 +18,7 @@ import { ownString } from '../../kit/own-string.ts';
 import type { Delivery } from '../contracts.ts';
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
+import { outlivesSeeks, type SeeksBack } from '../groups/seeks-back.ts';
 import type { Rank } from '../tenants/lane.ts';
 import { fullDeliveryOf, isShort, shortDeliveryOf } from './short-delivery.ts';
 
@@ -177,13 +178,20 @@ export function storedEventOf({ partition: home, id, text }: WaitingEntry): Stor
   return hasRank(text) ? Object.assign(stored, { rank: rankIn(text) }) : stored;
 }
 
-/** Whether a seek has cleared the event: it was stored before, and is neither redriven nor below `CommittedOffset.keptBelow`. */
-export function isCleared({ text, partition: home }: WaitingEntry, seek: number, keptBelow: number): boolean {
-  const { seek: itsSeek } = headOf(text);
+/** Whether a seek has cleared the event: it was stored before, and is neither redriven nor kept (see `CommittedOffset`). */
+export function isCleared(
+  { text, partition: home }: WaitingEntry,
+  seek: number,
+  keptBelow: number,
+  back?: SeeksBack,
+): boolean {
+  const { seek: itsSeek, as } = headOf(text);
   if (seek === 0 || itsSeek === seek || itsSeek === ANY_SEEK) return false;
-  if (keptBelow === 0 || text === '') return true;
-  const { partition, offset } = deliveryIn(text);
-  return partition !== home || offset < 0 || offset >= keptBelow;
+  const mayOutlive = as === AS_DELAYED && back !== undefined;
+  if ((keptBelow === 0 && !mayOutlive) || text === '') return true;
+  const delivery = deliveryIn(text);
+  if (delivery.partition !== home || delivery.offset < 0) return true;
+  return delivery.offset >= keptBelow && !(mayOutlive && outlivesSeeks(back, itsSeek, delivery));
 }
 
 export function deliveryIn(text: string): Delivery {

@@ -2,6 +2,7 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { SeeksBack } from '../../../core/events/groups/seeks-back.ts';
 import type { Propagator, ScannedEvents, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 
 export interface AppendingPropagator extends Propagator {
@@ -14,6 +15,7 @@ export interface AppendingPropagator extends Propagator {
 export interface NotingSubscription extends Subscription {
   /** See `CommittedOffset.keptBelow`. */
   keptBelowOf?(partition: number): number;
+  seeksBackOf?(partition: number): SeeksBack | undefined;
   readonly positions?: Positions;
 }
 

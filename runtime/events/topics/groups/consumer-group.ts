@@ -23,11 +23,13 @@ import {
   type GroupPosition,
   type OffsetTracker,
 } from '../../../../core/events/groups/offset-tracker.ts';
+import { afterSeekBack } from '../../../../core/events/groups/seeks-back.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { GROUPS_PATH, groupPath } from '../../../../core/events/topics/names.ts';
 import { parentOf } from '../../../../core/kit/path.ts';
 import type { EventLogReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { creationsOf } from '../../shared/event-znodes.ts';
+import { readPiece } from '../consume/topic-reader.ts';
 import { countGaps, type ReadBudget } from '../event-count.ts';
 import type { Partition } from '../partition.ts';
 import { exactLags, type PartitionLag } from './exact-lag.ts';
@@ -268,8 +270,23 @@ export class ConsumerGroup {
       const committed = await this.#committedAt(one, place);
       // No later seek could bring back a waiting event that has left the topic.
       const keptBelow = place === 'end' ? 0 : await one.latestStart();
-      return { ...committed, seek: this.#offsets.nextSeek(one.index), ...(keptBelow > 0 ? { keptBelow } : {}) };
+      const sought = { ...committed, seek: this.#offsets.nextSeek(one.index), ...(keptBelow > 0 ? { keptBelow } : {}) };
+      if (place === 'end' || (await this.#skipsUnread(one, sought.offset))) return sought;
+      const before = this.#offsets.known(one.index)?.committed ?? {};
+      return { ...sought, seeksBack: afterSeekBack(before, { ...sought, topicId: one.topicId }) };
     });
+  }
+
+  /** Whether an event lies between the last settled one and the offset. Markers of transactions have offsets too. */
+  async #skipsUnread(partition: Partition, offset: number): Promise<boolean> {
+    const position = this.notes.positionOf(partition.index);
+    let from = Math.max(partition.start, position?.ahead.at(-1)?.[1] ?? position?.offset ?? 0);
+    while (from < offset) {
+      const { events, next } = await readPiece(partition, { from, bytesMax: 4096 }, (logged) => logged.offset);
+      if (events.some((found) => found < offset)) return true;
+      from = next;
+    }
+    return false;
   }
 
   /**

@@ -8,6 +8,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
 import type { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
 import { type OffsetCommits, type OffsetHolder, offsetsOf, type SettledOffsets } from './offset-commits.ts';
@@ -43,7 +44,7 @@ interface GroupMemberOptions {
   readonly topic: string;
   /** See `Delivery`. Called once the member has a partition. */
   readonly topicId: () => string | undefined;
-  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry' | 'seekOf' | 'keptBelowOf'>;
+  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry' | 'seekOf' | 'keptBelowOf' | 'seeksBackOf'>;
   readonly onProblem: (text: string) => void;
 }
 
@@ -125,6 +126,10 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   seekOf(partition: number): number {
     return this.#commits.seekOf(partition);
+  }
+
+  seeksBackOf(partition: number): SeeksBack | undefined {
+    return this.#commits.seeksBackOf(partition);
   }
 
   keptBelowOf(partition: number): number {

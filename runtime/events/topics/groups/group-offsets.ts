@@ -8,6 +8,7 @@
  */
 
 import { type CommittedOffset, encodeOffset, parseOffset } from '../../../../core/events/groups/group-state.ts';
+import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { offsetPath } from '../../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
@@ -25,7 +26,7 @@ export class GroupOffsets {
   readonly #pathOf: (partition: number) => string;
   readonly #onApplied: (partition: number, committed: CommittedOffset) => void;
   readonly #known = new Map<number, KnownOffset>();
-  readonly #seeks = new Map<number, Pick<CommittedOffset, 'seek' | 'keptBelow'>>();
+  readonly #seeks = new Map<number, Pick<CommittedOffset, 'seek' | 'keptBelow' | 'seeksBack'>>();
   /** By partition, the last release. Not `SerialQueues`: a commit locks all its partitions with one promise. */
   readonly #releases = new Map<number, Promise<void>>();
   #accepted: Promise<void> = Promise.resolve();
@@ -115,6 +116,10 @@ export class GroupOffsets {
     return this.#seeks.get(partition)?.seek ?? 0;
   }
 
+  seeksBackOf(partition: number): SeeksBack | undefined {
+    return this.#seeks.get(partition)?.seeksBack;
+  }
+
   keptBelowOf(partition: number): number {
     return this.#seeks.get(partition)?.keptBelow ?? 0;
   }
@@ -129,13 +134,14 @@ export class GroupOffsets {
     this.#seeks.set(partition, known.committed);
   }
 
-  /** Every commit carries `seek`, its `keptBelow` and `notesFrom` forward. A Kafka client that commits where a pipeline did is a tool that sets the offset. */
+  /** Every commit carries `seek`, what that keeps, and `notesFrom` forward. A Kafka client that commits where a pipeline did is a tool that sets the offset. */
   #withSeek(partition: number, committed: CommittedOffset): CommittedOffset {
     const before = this.#known.get(partition)?.committed;
     const isByTool = committed.client !== undefined && before !== undefined && before.client === undefined;
     const seek = isByTool ? this.nextSeek(partition) : (committed.seek ?? before?.seek);
     const notesFrom = committed.notesFrom ?? before?.notesFrom;
-    const keptBelow = seek === before?.seek ? before?.keptBelow : committed.keptBelow;
+    const { keptBelow, seeksBack } = before !== undefined && seek === before.seek ? before : committed;
+    if (seeksBack !== undefined) return { ...committed, seek, keptBelow, seeksBack, notesFrom };
     if (keptBelow !== undefined) return { ...committed, seek, keptBelow, notesFrom };
     return seek === committed.seek && notesFrom === committed.notesFrom ? committed : { ...committed, seek, notesFrom };
   }

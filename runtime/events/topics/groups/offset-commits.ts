@@ -12,6 +12,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { PositionNote } from '../../../../core/events/groups/position-note.ts';
+import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
@@ -95,6 +96,10 @@ export class OffsetCommits {
   /** See `Subscription.seekOf`. */
   seekOf(partition: number): number {
     return this.#options.offsets.seekOf(partition);
+  }
+
+  seeksBackOf(partition: number): SeeksBack | undefined {
+    return this.#options.offsets.seeksBackOf(partition);
   }
 
   keptBelowOf(partition: number): number {

@@ -63,6 +63,7 @@ export function completeSubscription(given: NotingSubscription) {
     handovers: given.handovers,
     seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
     keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
+    seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),
     isFull: () => given.isFull?.() === true,
     problem: () => given.problem?.() ?? null,
     joined: () => given.joined?.() ?? Promise.resolve(),

@@ -155,6 +155,7 @@ export class Intake {
       partitionOf: (home) => this.partitionOf(home),
       seekOf: (partition) => subscription.seekOf(partition),
       keptBelowOf: (partition) => subscription.keptBelowOf(partition),
+      seeksBackOf: (partition) => subscription.seeksBackOf(partition),
       homes: () => this.#homes,
       roomBytes: () => this.storeRoom,
       seams,

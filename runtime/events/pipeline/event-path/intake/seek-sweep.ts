@@ -3,6 +3,7 @@
  * it reads the next page of a partition only after the last one is removed.
  */
 
+import type { SeeksBack } from '../../../../../core/events/groups/seeks-back.ts';
 import {
   hasRank,
   isCleared,
@@ -18,10 +19,14 @@ interface SeekSweepOptions {
   readonly onSwept: () => void;
 }
 
-/** A partition whose delayed and ranked events are being checked. */
-interface Sweep {
+interface Seek {
   readonly seek: number;
   readonly keptBelow: number;
+  readonly back: SeeksBack | undefined;
+}
+
+/** A partition whose delayed and ranked events are being checked. */
+interface Sweep extends Seek {
   /** Where its next page begins; null after the last. */
   readonly next: string | null;
 }
@@ -52,11 +57,11 @@ export class SeekSweep {
    */
   prepare(
     home: number,
-    { partition, seek, keptBelow }: Record<'partition' | 'seek' | 'keptBelow', number>,
+    { partition, ...last }: Seek & { readonly partition: number },
     queued: readonly WaitingEntry[],
   ) {
     const { seams } = this.#options;
-    const page = this.#readPage(home, seek, keptBelow, '');
+    const page = this.#readPage(home, last, '');
     const removals = [...queued.map(({ id }) => removalOf({ id, home })), ...page.removals];
     if (removals.length > 0) {
       const count = page.next === null ? removals.length : `at least ${removals.length}`;
@@ -65,10 +70,10 @@ export class SeekSweep {
       );
     }
     const isDone = page.next === null && page.removals.length === 0;
-    if (isDone) this.#end(home, seek);
+    if (isDone) this.#end(home, last.seek);
     return (): void => {
       this.#removals = this.#removals.concat(removals);
-      if (!isDone) this.#sweeps.set(home, { seek, keptBelow, next: page.next });
+      if (!isDone) this.#sweeps.set(home, { ...last, next: page.next });
     };
   }
 
@@ -99,13 +104,13 @@ export class SeekSweep {
   }
 
   #nextPage(): void {
-    for (const [home, { seek, keptBelow, next }] of this.#sweeps) {
+    for (const [home, { next, ...last }] of this.#sweeps) {
       if (next === null) {
-        this.#end(home, seek);
+        this.#end(home, last.seek);
         continue;
       }
-      const page = this.#readPage(home, seek, keptBelow, next);
-      this.#sweeps.set(home, { seek, keptBelow, next: page.next });
+      const page = this.#readPage(home, last, next);
+      this.#sweeps.set(home, { ...last, next: page.next });
       this.#removals = page.removals;
       if (page.removals.length === 0) this.#nextPageAtMs = this.#options.seams.clock.elapsedMs() + 1;
       return;
@@ -114,13 +119,12 @@ export class SeekSweep {
 
   #readPage(
     home: number,
-    seek: number,
-    keptBelow: number,
+    { seek, keptBelow, back }: Seek,
     from: string,
   ): { removals: StoreRecord[]; next: string | null } {
     const { entries, next } = this.#options.store.mirror.read((records) => records.unseekedIn(home, seek, from));
     const removals = entries
-      .filter((entry) => isCleared(entry, seek, keptBelow))
+      .filter((entry) => isCleared(entry, seek, keptBelow, back))
       .map(({ id, text }) => {
         const removal = removalOf({ id, home });
         if (!hasRank(text)) this.#delayed.add(removal);

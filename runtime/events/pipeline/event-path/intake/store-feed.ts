@@ -12,6 +12,7 @@
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import { oldEntriesIn, startsGeneration } from '../../../../../core/events/entries/stored-entries.ts';
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
+import type { SeeksBack } from '../../../../../core/events/groups/seeks-back.ts';
 import { PROBLEM_LABEL } from '../../../../../core/events/labels/labels.ts';
 import { Backlog } from '../../../../../core/events/scheduling/fair/backlog.ts';
 import { PendingEvent, StatusCounts } from '../../../../../core/events/scheduling/pending-event.ts';
@@ -64,6 +65,7 @@ interface StoreFeedOptions {
   readonly partitionOf: (home: number) => number | null;
   readonly seekOf: (partition: number) => number;
   readonly keptBelowOf: (partition: number) => number;
+  readonly seeksBackOf: (partition: number) => SeeksBack | undefined;
   /** Null unless keys have fixed homes. */
   readonly homes: () => Pick<Homes, 'divert'> | null;
   /** What `stateMiB` leaves. */
@@ -263,7 +265,7 @@ export class StoreFeed {
    * @returns a function that gives it to the scheduler. Call it once they are loaded.
    */
   prepare(partitionOf: (home: number) => number | null): () => void {
-    const { store, seekOf, keptBelowOf, scheduler, seams } = this.#options;
+    const { store, seekOf, keptBelowOf, seeksBackOf, scheduler, seams } = this.#options;
     const queued: { readonly partition: number; readonly stored: StoredEvent }[] = [];
     const sweeps: (() => void)[] = [];
     for (const home of Object.keys(store.mirror.counts.partitions).map(Number)) {
@@ -275,7 +277,7 @@ export class StoreFeed {
         if (isCleared(entry, seek, keptBelow)) cleared.push(entry);
         else queued.push({ partition, stored: storedEventOf(entry) });
       }
-      sweeps.push(this.#sweep.prepare(home, { partition, seek, keptBelow }, cleared));
+      sweeps.push(this.#sweep.prepare(home, { partition, seek, keptBelow, back: seeksBackOf(partition) }, cleared));
     }
     return () => {
       for (const startSweep of sweeps) startSweep();
@@ -485,10 +487,14 @@ export class StoreFeed {
   }
 
   #restore(entries: readonly WaitingEntry[], now: Instant): void {
-    const { scheduler, partitionOf, seekOf, keptBelowOf } = this.#options;
+    const { scheduler, partitionOf, seekOf, keptBelowOf, seeksBackOf } = this.#options;
     const events = entries.flatMap((entry) => {
       const [partition, taken] = [partitionOf(entry.partition), this.#takenIn(entry.partition)];
-      if (partition === null || taken.has(entry.id) || isCleared(entry, seekOf(partition), keptBelowOf(partition)))
+      if (
+        partition === null ||
+        taken.has(entry.id) ||
+        isCleared(entry, seekOf(partition), keptBelowOf(partition), seeksBackOf(partition))
+      )
         return [];
       taken.add(entry.id);
       if (this.#options.homes()?.divert(entry)) return [];
