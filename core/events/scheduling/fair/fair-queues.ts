@@ -354,6 +354,11 @@ export class FairQueues {
     }
   }
 
+  /** Call it instead of `shelve`. Otherwise `nextMs` stays in the past, and the caller never sleeps. */
+  postponeShelving(elapsedMs: number): void {
+    if (elapsedMs >= this.#shelveAtMs) this.#shelveAtMs = elapsedMs + LONG_WAIT_MS;
+  }
+
   /** Drops the queue's stored events from memory, as far as they can be read again. */
   unload(queue: KeyQueue): void {
     const events = this.#host.by === 'key' ? unloadableOf(queue) : [];

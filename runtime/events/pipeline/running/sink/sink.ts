@@ -727,6 +727,7 @@ export class Sink implements IntakeReader {
   #makeRoom(now: Instant, pass: Pass): void {
     // In the index, cancels would count as a backlog, which such a disk holds.
     if (!pass.waitsForDisk && !this.#disk.isCritical) this.intake.readAhead(now);
+    else this.#scheduler.fair?.postponeShelving(now.elapsedMs);
     pass.isBlocked = !this.isPaused && this.#isBlocked;
     if (pass.isBlocked) this.#scheduler.relieve(now.elapsedMs, this.#options.runner.load.meanMs ?? 0);
   }
