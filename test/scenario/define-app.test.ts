@@ -269,6 +269,16 @@ t('a reload names each pipeline that it removes, and an app without handlers rem
   assert.equal(lines.join('\n').match(/\w+(?= is removed, because a later defineApp)/g), ['mails', 'reports']);
 });
 
+t("an app without handlers accepts the worker's schedule in their rc file", async () => {
+  const generator = { use: 'cron', options: { schedule: '0 3 29 2 *', key: 'leap' } };
+  writeRc({ pipelines: [{ name: 'visits', generator }] });
+  const worker = define({ handlers: [visits('one')] });
+  await worker.start();
+  await worker.stop();
+  await define({}).publish('visits', VISIT);
+  assert.is(await worker.request('visits', VISIT), 'one 2');
+});
+
 t('without pipelines it stores events, and its reads wait until handlers come', async () => {
   writeRc({ pipelines: [{ name: 'visits', handler: { concurrency: 3 } }] });
   const early = define({ handlers: [visits('never')], pipelines: false });

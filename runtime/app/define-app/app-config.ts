@@ -63,10 +63,10 @@ export function adjustFor(handlers: readonly AppHandler[], plain: LoadedConfig):
 
 /** Whether the entry is incomplete without the handler of its name. */
 function isOnlyOptions(entry: unknown): boolean {
-  const { name, topic, handler, generator } = propertiesOf(entry);
+  const { name, topic, handler } = propertiesOf(entry);
   if (typeof name !== 'string') return false;
   return handler === undefined
-    ? topic === undefined && generator === undefined
+    ? topic === undefined
     : isRecord(handler) && !isPlugin(handler) && handler.use === undefined;
 }
 
@@ -131,9 +131,7 @@ export async function commandOptions(file: LoadOptions['file']): Promise<Command
 /** The entries that have settings or a schedule, and no handler. Only an app can complete one that has no topic either. */
 function handlersNamedIn(content: unknown): readonly string[] {
   const { pipelines } = propertiesOf(content);
-  const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter((entry) =>
-    isOnlyOptions({ ...entry, generator: undefined }),
-  );
+  const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter(isOnlyOptions);
   return open.some(({ topic }) => topic === undefined)
     ? open.flatMap(({ name }) => (typeof name === 'string' ? name : []))
     : [];
