@@ -23,16 +23,20 @@ interface EventsProps {
   readonly published: number;
 }
 
-export function Events({ topic, partitions, params, published }: EventsProps): JSX.Element {
-  const isLogged = partitions !== null;
-  const [form, setForm] = useState({
+function initialForm(params: Route['params'], isLogged: boolean) {
+  return {
     text: params.search ?? '',
     field: Object.entries(FIELDS).find(([name]) => name === params.field)?.[1] ?? FIELDS.all,
     partition: (isLogged ? params.partition : undefined) ?? 'All',
     start: isLogged && params.offset !== undefined ? 'Offset' : 'Newest',
     offset: params.offset ?? '',
     time: '',
-  });
+  };
+}
+
+export function Events({ topic, partitions, params, published }: EventsProps): JSX.Element {
+  const isLogged = partitions !== null;
+  const [form, setForm] = useState(initialForm(params, isLogged));
   const [isLive, setLive] = useState(!isLogged);
   const [refreshes, setRefreshes] = useState(0);
   const bind = (name: keyof typeof form) => ({

@@ -56,7 +56,6 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   const seen = new Set(newest.answer.map((entry) => entry.pipeline));
   const own = parts.filter((part) => seen.has(part.pipeline) || part.isStored || part.letters.length > 0);
   const hasRun = own.some(({ run }) => run);
-  const streaming = streamingParts(own, cards);
   const older = (): void => (limit < LIMIT_MAX ? setLimit(Math.min(LIMIT_MAX, 2 * limit)) : setBefore(past[0]?.cursor));
   return (
     <div class="key-screen">
@@ -94,18 +93,31 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
             </p>
           </div>
         </section>
-        <section aria-label="State and timers">
-          <header>
-            <h2>Now</h2>
-          </header>
-          {own.map(
-            (part) =>
-              part.hasState && <Part key={part.pipeline} name={key} part={part} hasStream={streaming.includes(part)} />,
-          )}
-          {!own.some(({ hasState }) => hasState) && <p class="card empty">No state or timers.</p>}
-        </section>
+        <CurrentState name={key} own={own} cards={cards} />
       </div>
     </div>
+  );
+}
+
+interface CurrentStateProps {
+  readonly name: string;
+  readonly own: readonly KeyPart[];
+  readonly cards: readonly PipelineCard[];
+}
+
+function CurrentState({ name: key, own, cards }: CurrentStateProps): JSX.Element {
+  const streaming = streamingParts(own, cards);
+  return (
+    <section aria-label="State and timers">
+      <header>
+        <h2>Now</h2>
+      </header>
+      {own.map(
+        (part) =>
+          part.hasState && <Part key={part.pipeline} name={key} part={part} hasStream={streaming.includes(part)} />,
+      )}
+      {!own.some(({ hasState }) => hasState) && <p class="card empty">No state or timers.</p>}
+    </section>
   );
 }
 

@@ -155,7 +155,15 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   // Many topics can have one propagator, and so one problem.
   const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
-  const topics = neededTopics(config).flatMap(({ name, pipeline, propagator: step, purpose }) => {
+  return { pipelines: checked, topics: checkedTopics(config, checked, propagators) };
+}
+
+function checkedTopics(
+  config: AssembleOptions['config'],
+  checked: readonly CheckedPipeline[],
+  propagators: ReadonlyMap<StepShape, CheckedStep<Propagator> | null>,
+): CheckedConfig['topics'] {
+  return neededTopics(config).flatMap(({ name, pipeline, propagator: step, purpose }) => {
     const propagator = propagators.get(step) ?? null;
     const wanted = checked.flatMap((one) => (one.config.topic === name && one.handler?.keepHandledMs) || []);
     const defaults = wanted.length === 0 ? config.topics[name]?.defaults : { keepHandledMs: Math.max(...wanted) };
@@ -173,7 +181,6 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
           defaults: hasLetters ? undefined : defaults,
         };
   });
-  return { pipelines: checked, topics };
 }
 
 /** The configuration with the defaults of the handlers' definitions. A reload compares these. */
@@ -248,6 +255,11 @@ async function checkStep<Step>(
   return { name, plugin, recipe, options };
 }
 
+const NOT_PLAIN = {
+  expected: 'plain data, because the handler runs on pool threads (threads: 0 runs it inline)',
+  found: 'a function or another value that cannot be sent',
+};
+
 async function checkHandler(
   assemble: AssembleOptions,
   given: HandlerConfig,
@@ -270,15 +282,8 @@ async function checkHandler(
   const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
   const state = recipe.state ?? null;
   const { startTimer = systemTimer, clock } = seams;
-  if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options))) {
-    const expected = 'plain data, because the handler runs on pool threads (threads: 0 runs it inline)';
-    problems.push({
-      origin,
-      key: `${key}.options`,
-      expected,
-      found: 'a function or another value that cannot be sent',
-    });
-  }
+  if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options)))
+    problems.push({ origin, key: `${key}.options`, ...NOT_PLAIN });
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
     const { pipeline, pipelineNames, topic, log } = context;
     if (threads > 0) {
@@ -294,15 +299,8 @@ async function checkHandler(
       watches.load((watch) => recipe.create(options, { ...own, watch, cache }));
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
-    return new InlineHost({
-      loaded: { pipeline, handler, state, declares: recipe, clock },
-      enter,
-      concurrency,
-      timeoutMs,
-      startTimer,
-      watches,
-      cache,
-    });
+    const loaded = { pipeline, handler, state, declares: recipe, clock };
+    return new InlineHost({ loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
   };
   const facts = {
     concurrency,

@@ -41,13 +41,7 @@ export function followStream(
       due.added ||= hasMore;
       return reader;
     };
-    let hasExisted = false;
-    const isGoneIn = (records: KeyStore): boolean => hasExisted && records.key(key)?.text == null;
-    const endIn = (records: KeyStore): string | undefined => {
-      const status = parseKeyRecord(records.key(key)?.text ?? null).labels?.status;
-      hasExisted ||= status !== undefined;
-      return whole?.untilStatus.find((one) => one === status);
-    };
+    const { isGoneIn, endIn } = endChecks(key, whole);
     const follow = async (): Promise<void> => {
       if (whole && after === null && (await keys.query(endIn))) await whole.catchUp();
       let reader = emit(
@@ -97,4 +91,16 @@ export function followStream(
     if (!subscriber.closed) follow().catch((error: unknown) => subscriber.error(error));
     return changes;
   });
+}
+
+/** A key is gone only if `endIn` has seen it before. */
+function endChecks(key: string, whole: Whole | undefined) {
+  let hasExisted = false;
+  const isGoneIn = (records: KeyStore): boolean => hasExisted && records.key(key)?.text == null;
+  const endIn = (records: KeyStore): string | undefined => {
+    const status = parseKeyRecord(records.key(key)?.text ?? null).labels?.status;
+    hasExisted ||= status !== undefined;
+    return whole?.untilStatus.find((one) => one === status);
+  };
+  return { isGoneIn, endIn };
 }
