@@ -4,7 +4,8 @@
  *     { "use": "cron", "options": { "schedule": "0 3 * * *", "timezone": "Europe/Berlin" } }
  *
  * An event carries its scheduled time, even if it is emitted late. Runs that are missed while the process is down, the pipeline is paused
- * or the topic is full are skipped, unless you set `catchUp`, which needs an ensemble on disk.
+ * or the topic is full are skipped, unless you set `catchUp`, which needs an ensemble on disk. Skipped runs are logged, except a
+ * downtime's if they are under 10 seconds apart or the ensemble is in memory.
  *
  * If several processes share the pipeline, one of them runs the schedule. If it dies, another emits the missed events, and may repeat the
  * last one. An event's id is its time, so `dedupeMs` can drop the duplicate.
@@ -36,6 +37,9 @@ const WAIT_MS_MAX = 60_000;
 const PAUSE_PART = 0.9;
 /** A checkpoint that is further in the future was written by a wrong clock. Waiting for it could take years. */
 const AHEAD_MS_MAX = 86_400_000;
+/** A checkpoint costs a transaction, which is too much for a log line about more frequent times. */
+const RECORDED_MS_MIN = 10_000;
+const LOG_EVERY_MS = 60_000;
 
 const options = fields({
   /** Cron pattern: five fields, six with seconds first, or a nickname such as `@hourly`. */
@@ -66,18 +70,21 @@ export default defineGenerator({
     const calendar = new Calendar(new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' }), clock);
     const hasCheckpoints = standbySince !== undefined || catchUp > 0;
     const before = hasCheckpoints ? reachedBy(checkpoint, clock.now()) : NOTHING;
-    const missed = new MissedTimes({ calendar, catchUp, log });
+    const missed = new MissedTimes({ calendar, catchUp, log, clock }, checkpoint);
     return (async function* () {
       // When the due time was computed: comparing both clocks with it shows by how much the clock was set since.
       let from = readClocks(clock);
       // Every time up to here that follows the last event fires.
       let owedMs = from.nowMs;
       const readyMs = Math.min(standbySince ?? owedMs, owedMs);
+      missed.logDowntime(readyMs);
       const isFirstRun = before.lastMs === NOTHING.lastMs;
       // Without this, a time that is missed before the first event would not be known as missed.
       if (isFirstRun && catchUp > 0) yield { events: [], checkpoint: { lastMs: readyMs, made: before.made } };
       let due = calendar.next(isFirstRun ? readyMs : missed.resumeAfter(before.lastMs, readyMs));
       if (due === null) log.warn(`cron: ${schedule} never fires again`);
+      const first = hasCheckpoints ? undefined : missed.checkpointFor(due?.getTime() ?? null, readyMs);
+      if (first !== undefined) yield { events: [], checkpoint: first };
       for (let { made } = before; due !== null && (count === null || made < count); ) {
         const at = readClocks(clock);
         const setByMs = at.nowMs - from.nowMs - (at.elapsedMs - from.elapsedMs);
@@ -103,7 +110,9 @@ export default defineGenerator({
           ...(partitionkey === null ? {} : { partitionkey }),
           ...(data === null ? {} : { data }),
         };
-        yield hasCheckpoints ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
+        const next = missed.checkpointFor(made === count ? null : calendar.after(lastMs), lastMs);
+        if (hasCheckpoints) yield { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } };
+        else yield next === undefined ? event : { events: [event], checkpoint: next };
         from = readClocks(clock);
         const isOwed = (calendar.after(lastMs) ?? Infinity) <= Math.min(owedMs, from.nowMs);
         if (!isOwed) owedMs = from.nowMs;
@@ -130,26 +139,75 @@ function reachedBy(checkpoint: unknown, nowMs: number): ScheduleProgress {
   return { lastMs: lastMs > nowMs + AHEAD_MS_MAX ? NOTHING.lastMs : lastMs, made };
 }
 
-/** Decides which missed times still fire, and logs the first time that some do not. */
-class MissedTimes {
-  readonly #options: { readonly calendar: Calendar; readonly catchUp: number; readonly log: PluginLog };
-  #isLogged = false;
+interface MissedTimesOptions {
+  readonly calendar: Calendar;
+  readonly catchUp: number;
+  readonly log: PluginLog;
+  readonly clock: Clock;
+}
 
-  constructor(options: { readonly calendar: Calendar; readonly catchUp: number; readonly log: PluginLog }) {
+/** Decides which missed times still fire, and logs the others. */
+class MissedTimes {
+  readonly #options: MissedTimesOptions;
+  /** The next time, as the checkpoint has it. Only the log depends on it. */
+  #dueMs: number | null;
+  #unlogged: { readonly firstMs: number; readonly lastMs: number; readonly gaps: number } | null = null;
+  #loggedAtMs = -Infinity;
+
+  constructor(options: MissedTimesOptions, checkpoint: unknown) {
+    const dueMs = typeof checkpoint === 'object' && checkpoint !== null && 'dueMs' in checkpoint && checkpoint.dueMs;
     this.#options = options;
+    this.#dueMs = typeof dueMs === 'number' ? dueMs : null;
+  }
+
+  logDowntime(nowMs: number): void {
+    if (this.#dueMs !== null && this.#dueMs <= nowMs) this.#skip(this.#dueMs, nowMs);
+    // Only a process without `catchUp` writes that checkpoint.
+    this.#log(0);
+  }
+
+  /** For a schedule that stores no progress: lets the next start see what it has missed. Undefined if the last checkpoint still holds. */
+  checkpointFor(nextMs: number | null, nowMs: number): { readonly dueMs: number | null } | undefined {
+    const isRare = (ms: number) =>
+      Math.max(ms - nowMs, (this.#options.calendar.after(ms) ?? Infinity) - ms) >= RECORDED_MS_MIN;
+    const dueMs = nextMs !== null && isRare(nextMs) ? nextMs : null;
+    if (dueMs === this.#dueMs) return undefined;
+    this.#dueMs = dueMs;
+    return { dueMs };
   }
 
   /** The time after which the schedule continues, if its last event was at `lastMs` and it could not fire until `nowMs`. */
   resumeAfter(lastMs: number, nowMs: number): number {
-    const { calendar, catchUp, log } = this.#options;
+    const afterMs = this.#skipMissed(lastMs, nowMs);
+    this.#log(this.#options.catchUp);
+    return afterMs;
+  }
+
+  #skipMissed(lastMs: number, nowMs: number): number {
+    const { calendar, catchUp } = this.#options;
     const firstMs = calendar.after(lastMs);
     if (firstMs === null || firstMs > nowMs) return Math.max(lastMs, nowMs);
     const skippedMs = catchUp === 0 ? nowMs : calendar.before(nowMs, catchUp);
     if (skippedMs === null || skippedMs < firstMs) return lastMs;
-    const [first, last] = [firstMs, skippedMs].map((ms) => new Date(ms).toISOString());
-    if (!this.#isLogged) log.warn(`skips the missed times from ${first} to ${last}: catchUp is ${catchUp}`);
-    this.#isLogged = true;
+    this.#skip(firstMs, skippedMs);
     return skippedMs;
+  }
+
+  #skip(firstMs: number, lastMs: number): void {
+    this.#unlogged = { firstMs, ...this.#unlogged, lastMs, gaps: (this.#unlogged?.gaps ?? 0) + 1 };
+  }
+
+  /** A full topic can cause a gap after each event, so a minute's gaps share a line. */
+  #log(catchUp: number): void {
+    const { log, clock } = this.#options;
+    if (this.#unlogged === null || clock.elapsedMs() - this.#loggedAtMs < LOG_EVERY_MS) return;
+    const { firstMs, lastMs, gaps } = this.#unlogged;
+    const [first, last] = [firstMs, lastMs].map((ms) => new Date(ms).toISOString());
+    log.warn(
+      `skips the missed times ${gaps > 1 ? `in ${gaps} gaps ` : ''}from ${first} to ${last}: catchUp is ${catchUp}`,
+    );
+    this.#unlogged = null;
+    this.#loggedAtMs = clock.elapsedMs();
   }
 }
 

@@ -7,12 +7,17 @@ const generator = suite('plugins/generators/cron');
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 
+/** Without the checkpoints. */
+async function* eventsIn(source: AsyncIterable<object>): AsyncGenerator<object> {
+  for await (const one of source) yield* 'events' in one && Array.isArray(one.events) ? one.events : [one];
+}
+
 async function times(options: Readonly<Record<string, unknown>>, forMs: number): Promise<readonly unknown[]> {
   const bench = makeBench();
   const seen: unknown[] = [];
   const source = await makeGenerator(cron, options, bench);
   const end = (async () => {
-    for await (const event of source) seen.push(event);
+    for await (const event of eventsIn(source)) seen.push(event);
   })().catch(() => {});
   await bench.clock.advance(forMs);
   bench.stop.abort(new Error('the test is over'));
@@ -39,9 +44,9 @@ generator('ends after its count', async () => {
   assert.is((await times({ schedule: '* * * * * *', count: 2 }, 60_000)).length, 2);
 });
 
-generator('skips times that pass while nobody asks for events', async () => {
+generator('skips times that pass while nobody asks for events, and logs each gap', async () => {
   const bench = makeBench();
-  const source = (await makeGenerator(cron, { schedule: '* * * * *' }, bench))[Symbol.asyncIterator]();
+  const source = eventsIn(await makeGenerator(cron, { schedule: '* * * * *' }, bench));
   const next = async (): Promise<unknown> => {
     const pending = source.next();
     await bench.clock.untilWaiting();
@@ -51,6 +56,12 @@ generator('skips times that pass while nobody asks for events', async () => {
   assert.equal(await next(), { type: 'cron', time: '2024-01-01T00:01:00.000Z' });
   await bench.clock.advance(10 * 60_000 + 1);
   assert.equal(await next(), { type: 'cron', time: '2024-01-01T00:12:00.000Z' });
+  await bench.clock.advance(5 * MINUTE_MS);
+  await next();
+  assert.equal(
+    bench.lines.map((line) => line.match(/(?<=T)\d\d:\d\d/g)?.join()),
+    ['00:02,00:11', '00:13,00:17'],
+  );
   await source.return?.(undefined);
 });
 
@@ -125,6 +136,35 @@ async function restarted(options: Readonly<Record<string, unknown>>, checkpoint:
   return { seen, lines: bench.lines };
 }
 
+generator('without catchUp, a start logs the times that were missed, and fires none of them', async () => {
+  const due = (minutes: number) => ({ dueMs: START_MS + minutes * MINUTE_MS });
+  const events = [{ type: 'cron', time: '2024-01-01T00:11:00.000Z' }];
+  const seen = [
+    { events: [], checkpoint: due(11) },
+    { events, checkpoint: due(12) },
+  ];
+  const lines = ['skips the missed times from 2024-01-01T00:08:00.000Z to 2024-01-01T00:10:30.000Z: catchUp is 0'];
+  assert.equal(await restarted({}, due(8)), { seen, lines });
+  for (const checkpoint of [null, due(500)]) assert.equal(await restarted({}, checkpoint), { seen, lines: [] });
+  assert.equal((await restarted({ count: 1 }, due(11))).seen, [{ events, checkpoint: { dueMs: null } }]);
+  assert.equal((await restarted({ catchUp: 1 }, due(8))).lines.length, 1);
+});
+
+generator('a schedule of seconds writes no checkpoints, and logs its gaps once per minute', async () => {
+  const bench = makeBench();
+  const source = (await makeGenerator(cron, { schedule: '* * * * * *' }, bench))[Symbol.asyncIterator]();
+  for (let round = 0; round < 16; round++) {
+    const next = source.next();
+    await bench.clock.advance(5000);
+    assert.not.ok('checkpoint' in (await next).value);
+  }
+  assert.equal(
+    bench.lines.map((line) => line.match(/(?<=T00:)\d\d:\d\d/g)?.join()),
+    ['00:02,00:05', '00:07,01:05'],
+  );
+  await source.return?.(undefined);
+});
+
 generator('catchUp fires the times that were missed while the process was down, oldest first', async () => {
   const { seen, lines } = await restarted({ catchUp: 3 }, { lastMs: START_MS + 7 * MINUTE_MS, made: 7 });
   assert.equal([seen, lines], [[minute(8, 8), minute(9, 9), minute(10, 10), minute(11, 11)], []]);
@@ -170,7 +210,7 @@ async function firings({ schedule, atMs, byMs, forMs }: Setting): Promise<readon
   const seen: string[] = [];
   const source = await makeGenerator(cron, { schedule }, bench);
   const end = (async () => {
-    for await (const event of source) {
+    for await (const event of eventsIn(source)) {
       const time = 'time' in event ? String(event.time).slice(8, 16) : '?';
       seen.push(`${time} after ${bench.clock.elapsedMs() / MINUTE_MS}`);
     }
@@ -209,7 +249,7 @@ generator('still fires every minute whenever the clock is set back', async () =>
     const source = await makeGenerator(cron, { schedule: '* * * * *' }, { ...bench, context });
     let count = 0;
     const end = (async () => {
-      for await (const _ of source) count += 1;
+      for await (const _ of eventsIn(source)) count += 1;
     })().catch(() => {});
     await bench.clock.advance(10 * MINUTE_MS);
     bench.stop.abort(new Error('the test is over'));
@@ -249,7 +289,7 @@ async function firedBetween(options: object, [from, to]: readonly [string, strin
   const source = await makeGenerator(cron, { ...options, catchUp }, resumed);
   const seen: string[] = [];
   const end = (async () => {
-    for await (const yielded of source) seen.push(/T(\d\d:\d\d)/.exec(JSON.stringify(yielded))?.[1] ?? '');
+    for await (const yielded of eventsIn(source)) seen.push(/T(\d\d:\d\d)/.exec(JSON.stringify(yielded))?.[1] ?? '');
   })().catch(() => {});
   await bench.clock.advance(endMs - bench.clock.now());
   bench.stop.abort(new Error('the test is over'));
