@@ -2,6 +2,7 @@
 
 import type { CloudEvent, Handling } from '../../core/hooks/index.ts';
 import { UsageError } from './errors.ts';
+import { clearRefusal } from './refused-start.ts';
 import { RUN_MAX, type Run, type StoredEvent } from './run.ts';
 import type { Turn } from './turn.ts';
 import { copyOf } from './values.ts';
@@ -46,14 +47,17 @@ function limitsOf({ head }: Run): { readonly events: number; readonly bytes: num
   return head.status !== 'not-started' ? { events: RUNNING_MAX, bytes: RUN_MAX.bytes } : NOT_STARTED_MAX;
 }
 
-/** Drops the expired events of a key without a run, and sets a timer for the next expiry. */
+/** Drops the expired events and refusal of a key without a run, and sets a timer for the next expiry. */
 export function expireEarlyEvents(turn: Turn): void {
   const { run, timers } = turn;
   const { cancelOn, keepMs } = turn.cached.services.workflow;
   const endOf = ({ atMs, event }: StoredEvent) =>
     atMs + Math.min(keepMs, event.type === cancelOn ? CANCEL_KEEP_MS : keepMs);
   for (const early of run.early.values()) if (endOf(early) <= run.nowMs) drop(turn, early);
-  if (run.early.size > 0) timers.forget = { at: Math.min(...Array.from(run.early.values(), endOf)) };
+  const refusalEndMs = () => (run.head.refusedAtMs ?? Infinity) + keepMs;
+  if (refusalEndMs() <= run.nowMs) clearRefusal(run.head);
+  if (run.early.size > 0 || run.head.refusedAtMs !== undefined)
+    timers.forget = { at: Math.min(refusalEndMs(), ...Array.from(run.early.values(), endOf)) };
 }
 
 /** @param startMs  when the starting event was stored. After a pause, both are handled at once */

@@ -37,8 +37,9 @@ import { BegunJobs, stepOfJob, warnOfOldData } from './job-rules.ts';
 import { awaitNewerCode, lookForNewerCode } from './newer-runs.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { onFailureStep } from './on-failure.ts';
+import { noteRefusal, showsRefusal } from './refused-start.ts';
 import type { Workflow } from './replay.ts';
-import { askForResult, giveResults, noteDeadStart } from './results.ts';
+import { askForResult, giveResults } from './results.ts';
 import { isRetried } from './retry.ts';
 import type { RunHead, StoredStep, TaskData } from './run.ts';
 import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from './run-state.ts';
@@ -252,16 +253,28 @@ export class WorkflowHandler {
     const isStart = event.type === this.#workflow.startOn;
     if (isStart ? (event.workflowcall ?? this.#workflow.version) === undefined : state?.status !== 'running') return {};
     // If the turn itself throws, as for a schema, the event is at fault.
-    if ((await this.handle(event, call).catch(() => null)) === null) {
-      if (!isStart || !this.#workflow.restart || state === undefined) return {};
-      return await this.#turn(call, async ({ run }) => noteDeadStart(run, error), state);
-    }
+    if ((await this.handle(event, call).catch(() => null)) === null)
+      return isStart ? await this.#onRefusedStart(call, state, error) : {};
     const keep = async (turn: Turn): Promise<void> => {
       const { run } = turn;
       if (!(await this.#record(turn, event, call))) keepEvent(run, event, storedAtMsOf(call, run.nowMs));
       if (!run.isStopped) Object.assign(turn.timers, { forget: null, continue: { at: run.nowMs } });
     };
     return { ...(await this.#turn(call, keep, state)), handled: true };
+  }
+
+  async #onRefusedStart(call: Call, state: RunHead | WorkflowRun | undefined, error: unknown): Promise<TypedResult> {
+    const hasRun = state !== undefined && state.status !== 'not-started';
+    if (hasRun ? !this.#workflow.restart : this.#workflow.version === undefined) return {};
+    const note = async (turn: Turn): Promise<void> => {
+      const { head, nowMs } = turn.run;
+      noteRefusal(head, error, nowMs);
+      if (!showsRefusal(head)) return;
+      turn.hasReplaced = true;
+      if (hasRun) turn.timers.forget = { afterMs: this.#workflow.keepMs };
+      else expireEarlyEvents(turn);
+    };
+    return await this.#turn(call, note, state);
   }
 
   async #turn(call: Call, act: (turn: Turn) => Promise<void>, state = stateIn(call)): Promise<TypedResult> {
@@ -293,7 +306,7 @@ export class WorkflowHandler {
       }
       cached.token = run.head.token;
       this.#cache.keep(key, cached);
-      return run.head.status === 'not-started' && run.early.size === 0
+      return run.head.status === 'not-started' && run.early.size === 0 && !showsRefusal(run.head)
         ? { ...FORGOTTEN, replies: turn.replies }
         : result;
     });

@@ -4,13 +4,12 @@
  */
 
 import { type Entries, faultInReply } from '../../core/hooks/index.ts';
-import { messageOf } from './errors.ts';
+import { refusalText } from './refused-start.ts';
 import type { Run } from './run.ts';
 import type { Turn } from './turn.ts';
 
 const WAITING_MAX = 100;
 const OUTCOMES_MAX = 10;
-const ERROR_CHARS_MAX = 1000;
 
 export interface RunOutcome {
   /** `open`: ask again. `missing`: the key has no run. */
@@ -32,11 +31,7 @@ export async function askForResult(
   const { head, extras } = turn.run;
   const number = wanted ?? extras.next?.number ?? head.number ?? 0;
   if (wanted === undefined && head.deadStart !== undefined)
-    return reply(turn, to, {
-      status: 'failed',
-      run: number,
-      error: `its latest start is a dead letter: ${head.deadStart}`,
-    });
+    return reply(turn, to, { status: 'failed', run: number, error: refusalText(head) });
   const { runs = [], waiting = [] } = head.asked ?? {};
   const outcome = outcomeOf(turn.run, number) ?? (await entries.get<RunOutcome>(entryOf(number))) ?? gone(number);
   const all = [...new Set([...runs, number])];
@@ -47,11 +42,6 @@ export async function askForResult(
     reply(turn, oldest, { status: 'open', run });
   head.asked = { runs: all, waiting: callers };
   if (!waits) reply(turn, to, outcome);
-}
-
-/** Records that a start became a dead letter. Otherwise its caller would get the result of the previous run. */
-export function noteDeadStart({ head }: Run, error: unknown): void {
-  head.deadStart = messageOf(error).slice(0, ERROR_CHARS_MAX);
 }
 
 /** Replies to those whose runs have ended. */

@@ -2,6 +2,7 @@
 
 import type { LabelSettings, Labels, TimerSetting } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
+import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import type { RunHead } from './run.ts';
 import type { WorkflowRun } from './run-state.ts';
 
@@ -26,9 +27,10 @@ export async function retryRun(
   pipeline: string,
   key: string,
 ): Promise<void> {
-  const { workflow, status, error, version, isJob } = propertiesOf(await runtime.stateOf(pipeline, key));
+  const { workflow, status, error, version, isJob, id } = propertiesOf(await runtime.stateOf(pipeline, key));
   const where = `key ${JSON.stringify(key)} of pipeline ${pipeline}`;
   if (typeof workflow !== 'string') throw new RangeError(`${where} has no run`);
+  if (isShownRefusal({ status, id })) throw new RangeError(`${where} ${REDRIVE_ADVICE}`);
   if (version !== undefined && status !== 'held' && !(isJob && status === 'failed'))
     throw new RangeError(
       `the run of ${where} is ${status}: you can only retry ${isJob ? 'a failed job' : 'a held run, and an ended one is final'}`,

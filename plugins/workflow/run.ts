@@ -12,6 +12,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../core/hooks/index.ts';
+import { type Refusal, showsRefusal } from './refused-start.ts';
 import {
   type EarlyEvent,
   type ErrorRecord,
@@ -32,20 +33,21 @@ const LEFTOVERS_PER_COMMIT = 1000;
 const LABEL_MAX = 200;
 
 export interface RunHead
-  extends Pick<
-    WorkflowRun,
-    | 'workflow'
-    | 'id'
-    | 'startedAtMs'
-    | 'endedAtMs'
-    | 'callers'
-    | 'undoing'
-    | 'error'
-    | 'stack'
-    | 'version'
-    | 'isJob'
-    | 'dueAtMs'
-  > {
+  extends Refusal,
+    Pick<
+      WorkflowRun,
+      | 'workflow'
+      | 'id'
+      | 'startedAtMs'
+      | 'endedAtMs'
+      | 'callers'
+      | 'undoing'
+      | 'error'
+      | 'stack'
+      | 'version'
+      | 'isJob'
+      | 'dueAtMs'
+    > {
   /** A held run is `running`, and has `held`. */
   status: Exclude<WorkflowRun['status'], 'held'>;
   /** Why it is held: derived at each commit, from `stuck` and its steps. */
@@ -64,8 +66,6 @@ export interface RunHead
   asked?:
     | { readonly runs: readonly number[]; readonly waiting: readonly (readonly [to: string, run: number])[] }
     | undefined;
-  /** With `restart`: why the key's latest start is a dead letter. */
-  deadStart?: string | undefined;
   /** For a job: the handler instance that queued it. Only that instance knows whether the job has begun. */
   queuedBy?: string;
   /** Changes with each commit. A cached run is used only if its token matches. */
@@ -286,12 +286,12 @@ export class Run {
   /** Makes room for the key's next run. */
   clear(): void {
     const { head } = this;
-    const { workflow, token, order, asked, deadStart } = head;
+    const { workflow, token, order, asked, deadStart, refusedAtMs } = head;
     for (const step of this.steps.values()) this.#leftovers.push(entryName('step', step));
     for (const early of this.early.values()) this.#leftovers.push(entryName('early', early));
     for (const all of [this.steps, this.early, this.pending, this.held]) all.clear();
     for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
-    Object.assign(head, Run.empty(workflow).head, { token, order, asked, deadStart, replacedUpTo: order });
+    Object.assign(head, Run.empty(workflow).head, { token, order, asked, deadStart, refusedAtMs, replacedUpTo: order });
     this.setResult(undefined);
     this.setExtra('shown', undefined);
   }
@@ -418,6 +418,9 @@ export class Run {
     const last = this.steps.get(idOf(ON_FAILURE));
     const failure = last?.status === 'failed' ? `onFailure failed: ${last.error}` : isExpected ? undefined : error;
     const short = (text?: string) => text?.slice(0, LABEL_MAX);
+    // It has no `problem`, because its dead letter already counts as failed work.
+    if (showsRefusal(this.head))
+      return { workflow: short(workflow), status: 'failed', started: new Date(this.head.refusedAtMs ?? 0).toJSON() };
     return {
       workflow: short(workflow),
       status: held ? 'held' : status,

@@ -16,6 +16,7 @@ import { COMMANDS, type Conditions } from './commands.ts';
 import type { RunPlugin } from './define.ts';
 import { propertiesOf } from './errors.ts';
 import { faultInOptions } from './options.ts';
+import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import type { RunOutcome } from './results.ts';
 import type { WorkflowRun } from './run-state.ts';
 
@@ -204,13 +205,15 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** Cancels the key's earlier starts. It is stored also while no worker runs, and does not wait for the undo. */
   cancel(key: string, options?: CancelOptions): Promise<void>;
-  /** Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones. @returns how many */
+  /** Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones, and failed ones without a `version`. @returns how many */
   cancel(which: RunSelection & CancelOptions, options?: CancelOptions): Promise<number>;
   async cancel(which: string | (RunSelection & CancelOptions), options: CancelOptions = {}): Promise<unknown> {
     check('cancel', options, ['keepRunning']);
     if (typeof which !== 'string') {
       checkSelection('cancel', which, ['keepRunning']);
-      return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, ['held', 'running']);
+      // A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs.
+      const usual = ['held', 'running', ...(this.#definition.runs?.isJob ? [] : ['failed'])];
+      return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, usual);
     }
     const to = { pipeline: this.#pipeline };
     await this.send(which, COMMANDS.cancel, { ...options, to });
@@ -236,6 +239,7 @@ export class Runs<Data = unknown, Result = unknown> {
     }
     if (await this.#request(which, COMMANDS.retry, {})) return 1;
     const run = await this.get(which);
+    if (run && isShownRefusal(run)) throw new RangeError(`${this.#nameOf(which)} ${REDRIVE_ADVICE}`);
     throw new RangeError(
       `${this.#nameOf(which)} ${run ? `is ${run.status}: you can only retry a held run or a failed job` : 'has no run'}`,
     );
@@ -323,7 +327,7 @@ export class Runs<Data = unknown, Result = unknown> {
     );
   }
 
-  /** A new key's start that the worker has refused leaves no state. */
+  /** A start leaves no state if it fails before it reaches the handler, or its workflow has no `version`. */
   async #missingError(key: string): Promise<RangeError> {
     const status = await Promise.race([
       this.#runtime.statusOf(this.#pipeline).catch(() => undefined),

@@ -17,6 +17,7 @@ import { keepEvent, storedAtMsOf, takeEarlyCancel } from './early-events.ts';
 import { noReplyError } from './errors.ts';
 import { digestOf, idsOfRun, parentIdOf } from './ids.ts';
 import { type BegunJobs, isExhaustedJob, requeueJob } from './job-rules.ts';
+import { clearRefusal } from './refused-start.ts';
 import { keepOutcome } from './results.ts';
 import type { NewStart, Run, StoredEvent } from './run.ts';
 import { hasEnded } from './run-state.ts';
@@ -37,7 +38,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   const { head } = run;
   const { workflow, key } = turn.cached.services;
   const caller = call.replyLater();
-  if (head.deadStart !== undefined) delete head.deadStart;
+  clearRefusal(head);
   if (head.status === 'not-started') {
     begin(turn, await checked(turn, event, call));
     if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel(cancelText(workflow.cancelOn));

@@ -12,6 +12,7 @@ import {
   type StateView,
   type ViewedKey,
 } from '../../core/hooks/index.ts';
+import { clearRefusal, isShownRefusal, refusalText, showsRefusal } from './refused-start.ts';
 import { isRetried } from './retry.ts';
 import {
   byOrder,
@@ -109,14 +110,17 @@ function show(head: RunHead, key: ViewedKey) {
   const event = entries.get<StoredStart>('start')?.event;
   const result = head.status === 'done' ? entries.get<Run['result']>('result')?.value : undefined;
   const early = fitting(head, key, 'early/', SHOWN_MAX.early, shownEvent).map(shownEvent);
+  const earlyLeftOut = earlyCount - early.length || undefined;
+  if (showsRefusal(head)) {
+    const times = { startedAtMs: head.refusedAtMs, endedAtMs: head.refusedAtMs };
+    const refusal = { status: 'failed', error: refusalText(head), callers: [], steps: [] };
+    return { ...pick(head, ['workflow', ...RULES]), ...refusal, ...times, early, earlyLeftOut };
+  }
   const room = Math.max(SHOWN_MAX.all - JSON.stringify([event, result, early, shown]).length, SHOWN_MAX.early);
   const steps = fitting<StoredStep>(head, key, 'step/', room, shownStep)
     .sort(byOrder)
     .map((step) => (isHeld(head, step) ? { ...shownStep(step), isHeld: true } : withAttempts(step, key)));
-  const leftOut = {
-    stepsLeftOut: stepCount - steps.length || undefined,
-    earlyLeftOut: earlyCount - early.length || undefined,
-  };
+  const leftOut = { stepsLeftOut: stepCount - steps.length || undefined, earlyLeftOut };
   const more = {
     status: held ? 'held' : head.status,
     stack: (held ?? head.stuck ?? head).stack,
@@ -183,6 +187,10 @@ function remove(run: Run) {
 
 function store(run: Run, shown: WorkflowRun, isOld: boolean): void {
   const { head } = run;
+  if (showsRefusal(head)) {
+    if (isShownRefusal(shown)) return storeEarly(run, shown);
+    clearRefusal(head);
+  }
   const given = { ...shown };
   if (shown.status === 'held') Object.assign(given, { status: 'running', error: head.error ?? shown.error });
   Object.assign(head, pick(given, RULES));

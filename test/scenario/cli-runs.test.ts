@@ -1,6 +1,7 @@
 /** `threadkeeper events runs`, and a run in `events timeline`. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { fields } from '../../core/hooks/index.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
@@ -16,7 +17,12 @@ const t = suite('scenario/cli runs', { timeoutMs: 120_000 });
 const { carrier, pipeline } = orderRuns();
 const trips = tripRuns();
 const mailer = { isUp: false };
-const mail = defineJob({ name: 'mail', retry: { attempts: 1 }, run: async () => assert.ok(mailer.isUp, 'no mailer') });
+const mail = defineJob({
+  name: 'mail',
+  input: fields({}),
+  retry: { attempts: 1 },
+  run: async () => assert.ok(mailer.isUp, 'no mailer'),
+});
 let [clientPort, metricsPort] = [0, 0];
 let app: Runtime;
 
@@ -156,6 +162,16 @@ t('a retry counts the stuck runs that it leaves out, and does not rewind one tha
   assert.equal(await app.deadLetters('orders'), []);
 });
 
+t('a cancel keeps a failed run without a version from being retried, also one of data format 6', async () => {
+  carrier.isUp = false;
+  await placeOrders(app, { 'es/1': 'carrier', 'es/2': 'carrier' });
+  await copyAsOld('es/2', 'es/2-old');
+  assert.is((await json('runs cancel orders --key es/1')).cancelled, 1);
+  assert.is((await json('runs cancel orders --prefix es/2 --yes')).cancelled, 2);
+  await eventually(async () => (await json('runs count orders --prefix es/')).cancelled === 3);
+  assert.is((await json('runs retry orders --prefix es/')).retried, 0);
+});
+
 t('a retry succeeds during a redrive, although it cannot discard its dead letter', async () => {
   await placeStuck('fr/1', 'fr/2', 'no/1');
   const ending = new AbortController();
@@ -191,8 +207,8 @@ t('held runs show with their cause and stack, and you can cancel or retry them',
 t('you can retry a failed job, and cancel a delayed one while its queue is paused', async () => {
   const jobs = runsOf(app, mail);
   const counts = (wanted: object) => eventually(async () => isDeepStrictEqual(await json('runs count mail'), wanted));
-  await jobs.start(null, { key: 'now' });
-  await jobs.start(null, { key: 'later', delayMs: 3_600_000 });
+  await jobs.start({}, { key: 'now' });
+  await jobs.start({}, { key: 'later', delayMs: 3_600_000 });
   await counts({ failed: 1, running: 1 });
   await jobs.pause();
   assert.is((await json('runs cancel mail --status running --yes')).cancelled, 1);
@@ -200,6 +216,14 @@ t('you can retry a failed job, and cancel a delayed one while its queue is pause
   mailer.isUp = true;
   assert.is((await json('runs retry mail --problems')).retried, 1);
   await counts({ cancelled: 1, done: 1 });
+});
+
+t('a refused start is listed with its cause, and is neither retried nor cancelled', async () => {
+  for (const partitionkey of ['new', 'now']) await app.publish('mail', { type: 'start', partitionkey, data: 5 });
+  await eventually(async () => (await json('runs count mail')).failed === 2);
+  assert.match(await output('runs list mail --status failed'), /new +failed .*dead letter.*\nnow +failed .*schema/);
+  assert.is((await json('runs retry mail --all')).retried, 0);
+  assert.is((await json('runs cancel mail --all --yes')).cancelled, 0);
 });
 
 t.run();

@@ -26,6 +26,13 @@ export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
   const head = propertiesOf(state);
   if (typeof head.workflow !== 'string' || typeof head.status !== 'string' || !Array.isArray(head.callers)) return null;
   const { status = head.status, waitsFor = null, problem } = labels ?? labelsOfOld(head);
+  // A refused start hides the key's earlier run. Only a redrive helps it.
+  if (status === 'failed' && head.status !== status && typeof head.refusedAtMs === 'number') {
+    const error = `its latest start is a dead letter: ${head.deadStart}`.slice(0, ERROR_CHARS_MAX);
+    const times = { startedAtMs: head.refusedAtMs, endedAtMs: head.refusedAtMs };
+    const actions = { canRetry: false, canCancel: false, hasProblem: false };
+    return { key, workflow: head.workflow, status, ...times, waitsFor, error, stack: null, ...actions };
+  }
   // A retry changes the label before the state.
   const { endedAtMs, error } = status === head.status ? head : propertiesOf(null);
   const held = propertiesOf(status === 'held' ? head.held : null);
@@ -42,8 +49,9 @@ export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
     error: typeof message === 'string' ? message.slice(0, ERROR_CHARS_MAX) : null,
     stack: typeof stack === 'string' ? stack : null,
     canRetry: status === 'failed' ? head.version === undefined || head.isJob === true : isOpen && problem !== undefined,
-    // Without a `version`, only a cancel keeps a retry from running a failing run again.
-    canCancel: isOpen && (head.undoing === undefined || (head.undoing === 'failed' && head.version === undefined)),
+    // Without a `version`, only a cancel keeps a retry from running a failed run again.
+    canCancel:
+      (head.undoing ?? status) === 'failed' ? head.version === undefined : isOpen && head.undoing === undefined,
     hasProblem: problem !== undefined,
   };
 }

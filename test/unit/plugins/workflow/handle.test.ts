@@ -65,6 +65,18 @@ for (const pipeline of ['order', 'eu', 'europe'])
     }
   });
 
+t('a cancel of all covers a failed run without a version, which a retry would run again', async () => {
+  const old = defineWorkflow({
+    name: 'old',
+    run: (_, { step }) => step('book', () => Promise.reject(new Error('down')), { attempts: 1 }),
+  });
+  topology = await testTopology({ propagator: 'log', handlers: [old] });
+  const runs = runsOf(topology, old);
+  await runs.start(1, k);
+  assert.match(await failure(runs.result('k')), /is failed/);
+  assert.equal([await runs.cancel({}), await runs.retry({}), (await runs.get('k'))?.status], [1, 0, 'cancelled']);
+});
+
 t('a retry spares the other jobs of the topic', async () => {
   const job = (name: string) =>
     defineJob({ name, topic: 'in', retry: { attempts: 1 }, run: () => Promise.reject(effects.push(name)) });
@@ -110,7 +122,7 @@ t("a start that the worker's schema refuses does not get the result of an earlie
   assert.match(await failure(resultOf('two')), /latest start is a dead letter.*schema/);
   assert.equal([await resultOf(3), topology.deadLetters().length], [3, 1]);
   await ofOldServer.start({ n: 'four' }, { key: 'new' });
-  assert.match(await failure(ofOldServer.result('new')), /RangeError.*has no run.*dead letters/);
+  assert.match(await failure(ofOldServer.result('new')), /latest start is a dead letter.*schema/);
 });
 
 t('with a timeout of 0, result asks once', async () => {

@@ -1,0 +1,39 @@
+/**
+ * A start that becomes a dead letter begins no run. Its key then shows as `failed`, in place of an earlier run or of nothing. Only the
+ * labels and the view change, so a redrive or a later start finds the key as it was. An open or failed run stays visible, because you
+ * can still act on it.
+ */
+
+import { messageOf } from './errors.ts';
+import type { WorkflowRun } from './run-state.ts';
+
+const ERROR_CHARS_MAX = 1000;
+export const REDRIVE_ADVICE = 'has a start that was refused: redrive its dead letter, or start it again';
+
+/** The part of a run's head that says why its key's latest start is a dead letter, and since when. */
+export interface Refusal extends Pick<WorkflowRun, 'status'> {
+  deadStart?: string | undefined;
+  refusedAtMs?: number | undefined;
+}
+
+export function noteRefusal(head: Refusal, error: unknown, nowMs: number): void {
+  head.deadStart = messageOf(error).slice(0, ERROR_CHARS_MAX);
+  head.refusedAtMs = nowMs;
+}
+
+export function clearRefusal(head: Refusal): void {
+  if (head.deadStart !== undefined) Object.assign(head, { deadStart: undefined, refusedAtMs: undefined });
+}
+
+export function showsRefusal({ refusedAtMs, status }: Refusal): boolean {
+  return refusedAtMs !== undefined && status !== 'running' && status !== 'failed';
+}
+
+/** Recognizes it in what `stateOf` returns. Every real run has an `id`. */
+export function isShownRefusal({ status, id }: { readonly status?: unknown; readonly id?: unknown }): boolean {
+  return status === 'failed' && id === undefined;
+}
+
+export function refusalText({ deadStart }: Refusal): string {
+  return `its latest start is a dead letter: ${deadStart}`;
+}
