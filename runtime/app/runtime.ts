@@ -323,6 +323,7 @@ export class Runtime extends Operations {
       throw new RangeError(`there is no topic ${name}, and no worker runs: start it, or declare the topic in "topics"`);
     });
     this.#warnOfJson(name, written);
+    this.#catalog?.unread?.onPublished(name);
   }
 
   /**
@@ -433,7 +434,7 @@ export class Runtime extends Operations {
   async status(): Promise<RuntimeStatus> {
     const processes = await this.processes();
     if (processes.length > 0) await this.#catalog?.dropForgotten();
-    const leftBehind = this.#catalog?.leftBehind ?? [];
+    const leftBehind = [...(this.#catalog?.leftBehind ?? []), ...((await this.#catalog?.unread?.findings()) ?? [])];
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
     const disk = this.#openLog?.upkeep.disk?.status ?? this.#storeDisk?.();

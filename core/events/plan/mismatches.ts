@@ -59,6 +59,18 @@ export function sharedGroup({ after: { name, storedName, topic }, wanted }: Cata
   };
 }
 
+/** For events that have arrived after `events forget`. */
+export function unreadTopic(found: { pipeline: string; topic: string; count: number }): Mismatch {
+  const { pipeline, topic, count } = found;
+  return {
+    code: 'left-behind',
+    pipeline,
+    key: 'pipelines',
+    problem: `nothing reads topic ${topic}, which has received ${count} ${count === 1 ? 'event' : 'events'} since pipeline ${pipeline} was forgotten`,
+    fix: 'Stop their sender, and delete the topic or declare it in "topics". If you add the pipeline again, it also repeats the older events',
+  };
+}
+
 function renamed({ before, wanted }: CatalogChange, missing: readonly CatalogEntry[]): readonly Mismatch[] {
   if (before !== null || wanted === null || !wanted.isReader) return [];
   const { name, topic, key } = wanted;

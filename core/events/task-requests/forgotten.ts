@@ -15,6 +15,14 @@ export interface ForgottenReplier {
   /** Absent: all of it. */
   readonly topic?: string;
   readonly atMs: number;
+  /** Its topics in the event log. Events after these ends may have no reader. */
+  readonly read?: readonly TopicEnds[];
+}
+
+export interface TopicEnds {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly ends: readonly number[];
 }
 
 export function forgottenIn(text: string): readonly ForgottenReplier[] {

@@ -23,7 +23,7 @@ import {
   sharedGroup,
   textOfMismatch,
 } from '../../../core/events/plan/mismatches.ts';
-import { FORGOTTEN_PATH, withForgotten } from '../../../core/events/task-requests/forgotten.ts';
+import { FORGOTTEN_PATH, type ForgottenReplier, withForgotten } from '../../../core/events/task-requests/forgotten.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { changeMoves } from '../../events/move/stored-moves.ts';
 import { type Config, withStoredNames } from '../../events/pipeline/base/config/pipeline-config.ts';
@@ -46,6 +46,7 @@ import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
+import { UnreadTopics } from './unread-topics.ts';
 
 /** How long a start or a reload waits for Kafka to say what one pipeline has left. */
 const KAFKA_MS = 30_000;
@@ -74,6 +75,8 @@ export interface Forgotten {
 export class PipelineCatalog implements CatalogAccess {
   /** What the running configuration leaves behind. */
   leftBehind: readonly Mismatch[] = [];
+  /** Null without an event log. */
+  readonly unread: UnreadTopics | null;
   readonly #options: CatalogOptions & { readonly seams: Seams };
   readonly #znodes: EventZnodes;
   #config: Config;
@@ -83,6 +86,11 @@ export class PipelineCatalog implements CatalogAccess {
     this.#options = { ...options, seams };
     this.#config = options.config;
     this.#znodes = new EventZnodes(options.znodes, seams, options.signal);
+    const { eventLog } = options;
+    const isConfigured = (topic: string): boolean => topicsOf(this.#config).has(topic);
+    this.unread =
+      eventLog &&
+      new UnreadTopics({ znodes: this.#znodes, eventLog, isConfigured, warn: (text) => seams.log.warn(text) });
   }
 
   async withStoredNames(config: Config, origin: string): Promise<Config> {
@@ -106,9 +114,17 @@ export class PipelineCatalog implements CatalogAccess {
       while (!(await this.#write(compared))) compared = await compare();
       this.#config = config;
       this.#report(compared.mismatches);
+      await this.#watchUnread();
     };
     const [refused, warned] = config.strict && !isEarlier ? [mismatches, []] : [[], mismatches];
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), record };
+  }
+
+  /** A warning is no reason to fail a start. */
+  async #watchUnread(): Promise<void> {
+    await this.unread
+      ?.load()
+      .catch((error) => this.#options.seams.log.warn(`cannot read ${FORGOTTEN_PATH}: ${messageOf(error)}`));
   }
 
   #report(mismatches: readonly Mismatch[]): void {
@@ -204,17 +220,21 @@ export class PipelineCatalog implements CatalogAccess {
       await (pipeline === null ? this.#removeEntry(after, deleted) : this.#dropPlaces(after));
     }
     this.leftBehind = this.leftBehind.filter(({ pipeline }) => !chosen.some(({ after }) => after.name === pipeline));
+    await this.#watchUnread();
     return forgotten;
   }
 
-  /** Ends the tasks that wait for these pipelines' replies. */
+  /** Ends the tasks that wait for these pipelines' replies, and records where their topics end. */
   async #recordForgotten(chosen: readonly CatalogChange[]): Promise<void> {
     const atMs = Math.floor(this.#options.seams.clock.now());
-    const added = chosen.flatMap(({ after: { storedName: pipeline, topic: own, earlier }, wanted }) =>
-      wanted === null
-        ? [{ pipeline, atMs }]
-        : earlier.flatMap(({ topic }) => (topic === own ? [] : { pipeline, topic, atMs })),
-    );
+    const added: ForgottenReplier[] = [];
+    for (const { after, wanted } of chosen) {
+      const { storedName: pipeline, topic: own, earlier } = after;
+      if (wanted === null) {
+        const ends = earlier.map(({ topic, propagator }) => (propagator === 'log' && this.unread?.endsOf(topic)) || []);
+        added.push({ pipeline, atMs, read: (await Promise.all(ends)).flat() });
+      } else added.push(...earlier.flatMap(({ topic }) => (topic === own ? [] : { pipeline, topic, atMs })));
+    }
     for (let isDone = added.length === 0; !isDone; ) {
       const { data: before, version } = await this.#znodes.ensure(FORGOTTEN_PATH);
       const data = Buffer.from(withForgotten(Buffer.from(before ?? []).toString(), added));

@@ -1,0 +1,67 @@
+/** An old web process keeps starting a job that was removed and forgotten. */
+
+import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
+import { formatStatus } from '../../runtime/app/cli/status.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('scenario/forgotten job', { timeoutMs: 120_000 });
+const directory = makeTemporaryDirectory('forgotten-job');
+const old = defineJob({ name: 'old', run: () => 1 });
+const kept = defineJob({ name: 'kept', run: () => 1 });
+let app: Runtime;
+let lines: string[];
+
+async function deploy(jobs: readonly (typeof old)[], more: object = {}): Promise<void> {
+  await app?.close();
+  lines = [];
+  const ensemble = { clientPort: 0, replicas: 1, dataDir: directory.path };
+  const pipelines = jobs.map((handler) => ({ name: handler.name, topic: handler.name, handler }));
+  app = await start({
+    config: { ensemble, propagator: 'log', pipelines, ...more },
+    log: (_, text) => void (text.includes('nothing reads') && lines.push(text)),
+  });
+}
+
+const untilLogged = () => eventually(() => lines.length > 0, { withinMs: 60_000 });
+const assertQuiet = async () => assert.equal([(await app.status()).leftBehind, lines], [undefined, []]);
+
+t.after(async () => {
+  await app.close();
+  await directory.remove();
+});
+
+t('the log and the status report its starts, also after a restart, until its topic is used or deleted', async () => {
+  await deploy([old, kept]);
+  await runsOf(app, old).result((await runsOf(app, old).start()).key);
+  await deploy([kept]);
+  await app.forget('old');
+  await assertQuiet();
+  for (const _ of [1, 2]) await runsOf(app, old).start();
+  await untilLogged();
+  assert.match(formatStatus(await app.status()), /nothing reads topic old.* 2 events since pipeline old was forgotten/);
+  assert.is(lines.length, 1);
+
+  await deploy([kept], { topics: { old: {} } });
+  await assertQuiet();
+  await deploy([kept]);
+  await untilLogged();
+  assert.is((await app.status()).leftBehind?.length, 1);
+  await (await app.eventLog()).deleteTopic('old');
+  assert.is((await app.status()).leftBehind, undefined);
+  await assert.rejects(runsOf(app, old).start(), /old/);
+});
+
+t('a topic that a consumer group reads is not reported', async () => {
+  await deploy([old, kept]);
+  await deploy([kept]);
+  await app.forget('old');
+  await (await app.eventLog()).seek('old', 'audit', 'start');
+  await runsOf(app, old).start();
+  await assertQuiet();
+});
+
+t.run();
