@@ -77,14 +77,13 @@ export default defineGenerator({
       // Every time up to here that follows the last event fires.
       let owedMs = from.nowMs;
       const readyMs = Math.min(standbySince ?? owedMs, owedMs);
-      missed.logDowntime(readyMs);
       const isFirstRun = before.lastMs === NOTHING.lastMs;
+      if (isFirstRun) missed.logDowntime(readyMs);
       // Without this, a time that is missed before the first event would not be known as missed.
       if (isFirstRun && catchUp > 0) yield { events: [], checkpoint: { lastMs: readyMs, made: before.made } };
       let due = calendar.next(isFirstRun ? readyMs : missed.resumeAfter(before.lastMs, readyMs));
       if (due === null) log.warn(`cron: ${schedule} never fires again`);
-      const first = hasCheckpoints ? undefined : missed.checkpointFor(due?.getTime() ?? null, readyMs);
-      if (first !== undefined) yield { events: [], checkpoint: first };
+      if (!hasCheckpoints) yield* missed.recordNext(due?.getTime() ?? null, readyMs);
       for (let { made } = before; due !== null && (count === null || made < count); ) {
         const at = readClocks(clock);
         const setByMs = at.nowMs - from.nowMs - (at.elapsedMs - from.elapsedMs);
@@ -110,9 +109,8 @@ export default defineGenerator({
           ...(partitionkey === null ? {} : { partitionkey }),
           ...(data === null ? {} : { data }),
         };
-        const next = missed.checkpointFor(made === count ? null : calendar.after(lastMs), lastMs);
-        if (hasCheckpoints) yield { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } };
-        else yield next === undefined ? event : { events: [event], checkpoint: next };
+        yield hasCheckpoints ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
+        if (!hasCheckpoints) yield* missed.recordNext(made === count ? null : calendar.after(lastMs), lastMs);
         from = readClocks(clock);
         const isOwed = (calendar.after(lastMs) ?? Infinity) <= Math.min(owedMs, from.nowMs);
         if (!isOwed) owedMs = from.nowMs;
@@ -149,13 +147,16 @@ interface MissedTimesOptions {
 /** Decides which missed times still fire, and logs the others. */
 class MissedTimes {
   readonly #options: MissedTimesOptions;
+  /** The checkpoint at the start. It may have the progress of an earlier `catchUp`. */
+  readonly #stored: { readonly dueMs?: unknown };
   /** The next time, as the checkpoint has it. Only the log depends on it. */
   #dueMs: number | null;
   #unlogged: { readonly firstMs: number; readonly lastMs: number; readonly gaps: number } | null = null;
   #loggedAtMs = -Infinity;
 
   constructor(options: MissedTimesOptions, checkpoint: unknown) {
-    const dueMs = typeof checkpoint === 'object' && checkpoint !== null && 'dueMs' in checkpoint && checkpoint.dueMs;
+    this.#stored = typeof checkpoint === 'object' ? { ...checkpoint } : {};
+    const { dueMs } = this.#stored;
     this.#options = options;
     this.#dueMs = typeof dueMs === 'number' ? dueMs : null;
   }
@@ -166,14 +167,14 @@ class MissedTimes {
     this.#log(0);
   }
 
-  /** For a schedule that stores no progress: lets the next start see what it has missed. Undefined if the last checkpoint still holds. */
-  checkpointFor(nextMs: number | null, nowMs: number): { readonly dueMs: number | null } | undefined {
+  /** Lets the next start see what it has missed. With the event, this would need a transaction in its topic, which Kafka may refuse. */
+  *recordNext(nextMs: number | null, nowMs: number) {
     const isRare = (ms: number) =>
       Math.max(ms - nowMs, (this.#options.calendar.after(ms) ?? Infinity) - ms) >= RECORDED_MS_MIN;
     const dueMs = nextMs !== null && isRare(nextMs) ? nextMs : null;
-    if (dueMs === this.#dueMs) return undefined;
+    if (dueMs === this.#dueMs) return;
     this.#dueMs = dueMs;
-    return { dueMs };
+    yield { events: [], checkpoint: { ...this.#stored, dueMs } };
   }
 
   /** The time after which the schedule continues, if its last event was at `lastMs` and it could not fire until `nowMs`. */

@@ -139,14 +139,13 @@ async function restarted(options: Readonly<Record<string, unknown>>, checkpoint:
 generator('without catchUp, a start logs the times that were missed, and fires none of them', async () => {
   const due = (minutes: number) => ({ dueMs: START_MS + minutes * MINUTE_MS });
   const events = [{ type: 'cron', time: '2024-01-01T00:11:00.000Z' }];
-  const seen = [
-    { events: [], checkpoint: due(11) },
-    { events, checkpoint: due(12) },
-  ];
+  const seen = [{ events: [], checkpoint: due(11) }, ...events, { events: [], checkpoint: due(12) }];
   const lines = ['skips the missed times from 2024-01-01T00:08:00.000Z to 2024-01-01T00:10:30.000Z: catchUp is 0'];
   assert.equal(await restarted({}, due(8)), { seen, lines });
   for (const checkpoint of [null, due(500)]) assert.equal(await restarted({}, checkpoint), { seen, lines: [] });
-  assert.equal((await restarted({ count: 1 }, due(11))).seen, [{ events, checkpoint: { dueMs: null } }]);
+  assert.equal((await restarted({ count: 1 }, due(11))).seen, [...events, { events: [], checkpoint: { dueMs: null } }]);
+  const progress = { lastMs: START_MS, made: 7 };
+  assert.equal((await restarted({}, progress)).seen[0], { events: [], checkpoint: { ...progress, ...due(11) } });
   assert.equal((await restarted({ catchUp: 1 }, due(8))).lines.length, 1);
 });
 
