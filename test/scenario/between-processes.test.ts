@@ -9,6 +9,7 @@ import { openKafkaTopic } from '../../plugins/propagators/kafka/topic.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
 import { HomeWriter } from '../../runtime/events/pipeline/event-path/intake/home-writer.ts';
+import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { range } from '../support/handler-rig.ts';
@@ -26,6 +27,8 @@ const jobOf = (worker: string) => defineJob({ name: 'job', run: () => worker });
 let [server, a, b, brokers]: [Runtime, App, App, string] = unchecked([]);
 /** Each runs once, when a process asks the broker for the topic's partitions. */
 const beforeLayout: (() => Promise<unknown>)[] = [];
+/** The counter's calls wait for it. */
+let gate: Promise<void> | undefined;
 
 const slowKafka = definePropagator({
   name: 'slow-kafka',
@@ -45,7 +48,9 @@ function appOf(name: string): App {
   const counter = defineHandler<undefined, number>({
     name: 'counter',
     state: true,
-    create: () => ({ handle: (_, { state = 0 }) => ({ state: state + 1, reply: name }) }),
+    create: () => ({
+      handle: (_, { state = 0 }) => Promise.resolve(gate).then(() => ({ state: state + 1, reply: name })),
+    }),
   });
   const options = { brokers, partitions: 2 };
   const pipelines = [
@@ -132,6 +137,28 @@ t('an event is forwarded although the broker fails at first, and the log has the
   await untilForwarded('after fails');
   assert.is(await a.stateOf('counter', keyIn(0, 'fails')), 1);
   assert.match(lines.join('\n'), /cannot forward events yet: .*no metadata/);
+});
+
+t('forwarding waits while the home is far behind, says so, and then brings each event once', async () => {
+  const sender = (await ownersOf('counter'))[1] === 'a' ? a : b;
+  const keys = range(1300, (n) => keyIn(0, `flood/${n}`));
+  let open = (): void => {};
+  gate = new Promise((resolve) => (open = resolve));
+  try {
+    for (let round = 0; round < 10; round += 1) await sendToPartition1(...keys);
+    const problem = 'it cannot forward events until partition 0 has caught up';
+    await eventually(async () => (await sender.statusOf('counter')).partitionProblem === problem, PATIENCE);
+    assert.match(lines.join('\n'), problem);
+    assert.ok(Number((await sender.statusOf('counter')).splitKeys) < 10 * keys.length);
+  } finally {
+    open();
+  }
+  await untilForwarded('after flood');
+  await eventually(async () => {
+    const states = await collect(a.states('counter', { prefix: 'flood/' }));
+    return states.filter(({ state }) => state === 10).length === keys.length;
+  }, PATIENCE);
+  assert.is((await sender.statusOf('counter')).partitionProblem, undefined);
 });
 
 t('either gets the results of all runs, and cancels them', async () => {
