@@ -370,6 +370,8 @@ export interface Subscription {
     onLeaving(finish: (partition: number) => Promise<void>): void;
     /** Hands one of this member's partitions over to itself. */
     restart(partition: number): void;
+    /** @internal From now on, this member gets partitions only if all others give way too. Idempotent. */
+    giveWay?(): void;
     /** What the member waits for, or that it has no partitions. Null if neither applies. `status` shows it. */
     notice(): string | null;
   };
@@ -516,6 +518,8 @@ export interface BrokerMembership {
    * own tools. Must not throw.
    */
   onCommitted(offsets: ReadonlyMap<number, number>): void;
+  /** @internal Asks the broker to assign this member's partitions to others. Called at most once. */
+  giveWay?(): void;
   /** Called after the member has left. The subscription's `close` waits for it. */
   onClose(): Promise<void>;
 }

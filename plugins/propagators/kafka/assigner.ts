@@ -11,6 +11,8 @@ interface Claim {
   readonly partitions: readonly number[];
   /** How many partitions it knows of. The leader's metadata may be older. */
   readonly count: number;
+  /** Its process is shutting down, so it gets partitions only if no member stays. */
+  readonly givesWay?: boolean;
 }
 
 const COUNT_MAX = 65_536;
@@ -31,17 +33,19 @@ export const assignBySubscription: GroupPartitionsAssigner = (_own, members, _to
   const assigned = all.map(([memberId]) => ({ memberId, assignments: new Map() }));
   for (const topic of new Set(all.flatMap(([, { topics = [] }]) => topics))) {
     const readers = all.filter(([, { topics }]) => topics?.includes(topic));
-    const claims = new Map(readers.map(([id, member]) => [id, claimIn(member.metadata)]));
-    const shares = share(claims, metadata.topics.get(topic)?.partitionsCount ?? 0);
+    const claims = readers.map(([id, member]) => [id, claimIn(member.metadata)] as const);
+    const count = Math.max(metadata.topics.get(topic)?.partitionsCount ?? 0, ...claims.map(([, one]) => one.count));
+    const staying = claims.filter(([, { givesWay }]) => !givesWay);
+    const shares = share(new Map(staying.length > 0 ? staying : claims), count);
     for (const { memberId, assignments } of assigned)
-      if (shares.has(memberId)) assignments.set(topic, { topic, partitions: shares.get(memberId) });
+      if (readers.some(([id]) => id === memberId))
+        assignments.set(topic, { topic, partitions: shares.get(memberId) ?? [] });
   }
   return assigned;
 };
 
 /** Members that had more get the larger shares. */
-function share(claims: ReadonlyMap<string, Claim>, known: number): ReadonlyMap<string, readonly number[]> {
-  const count = Math.max(known, ...Array.from(claims.values(), (claim) => claim.count));
+function share(claims: ReadonlyMap<string, Claim>, count: number): ReadonlyMap<string, readonly number[]> {
   const free = new Set(Array.from({ length: count }, (_, partition) => partition));
   const shares = [...claims]
     .sort(([, a], [, b]) => b.partitions.length - a.partitions.length)
@@ -62,8 +66,9 @@ function share(claims: ReadonlyMap<string, Claim>, known: number): ReadonlyMap<s
 /** Earlier releases and other programs claim nothing. */
 function claimIn(metadata: Buffer | string | undefined): Claim {
   try {
-    const { partitions, count } = JSON.parse(String(metadata));
-    if (Array.isArray(partitions) && Number.isInteger(count) && count <= COUNT_MAX) return { partitions, count };
+    const { partitions, count, givesWay } = JSON.parse(String(metadata));
+    if (Array.isArray(partitions) && Number.isInteger(count) && count <= COUNT_MAX)
+      return { partitions, count, givesWay: givesWay === true };
   } catch {
     // not JSON
   }

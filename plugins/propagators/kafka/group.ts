@@ -57,6 +57,7 @@ class GroupSupply {
   /** Later partitions were added while it was a member. */
   #firstPartitions = 0;
   #assigned: readonly number[] = [];
+  #givesWay = false;
   /** A broker serves a connection's requests one by one, so on the member's own, a rebalance would hold up all reading. */
   readonly #fetcher: Admin;
   /** Null until it has joined. */
@@ -89,6 +90,7 @@ class GroupSupply {
       onCommitted: (offsets) => {
         for (const [partition, offset] of offsets) this.#untold.set(partition, offset);
       },
+      giveWay: () => void this.#giveWay().catch((error: unknown) => this.#onFailure(error)),
       onClose: () => this.#close(),
     });
     this.#reader = new PartitionReader(cluster, this.member, {
@@ -122,6 +124,13 @@ class GroupSupply {
     this.#closing.signal.addEventListener('abort', () => stop?.(), { once: true });
     await this.#join();
     await Promise.all([this.#read(), this.#keepTelling(), this.#keepWaking()]);
+  }
+
+  /** The group learns of it at a join. That keeps the client, so that a stop in the middle of it can still leave the group. */
+  async #giveWay(): Promise<void> {
+    this.#givesWay = true;
+    await this.#joining;
+    await this.#consumer?.joinGroup({}).catch(() => this.#join('same member'));
   }
 
   /** Retries until the member leaves the group. */
@@ -195,7 +204,9 @@ class GroupSupply {
       heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
       partitionAssigner: assignBySubscription,
-      protocols: [protocolOf(() => ({ partitions: this.#assigned, count: this.#partitions }))],
+      protocols: [
+        protocolOf(() => ({ partitions: this.#assigned, count: this.#partitions, givesWay: this.#givesWay })),
+      ],
     });
     this.#consumer = consumer;
     [consumer.memberId, this.#memberId] = [this.#memberId, null];

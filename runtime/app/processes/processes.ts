@@ -82,7 +82,11 @@ export class Processes {
         return () => this.#goneListeners.delete(listener);
       },
     };
-    return { process: this.#name, machine: this.#machine, neighbours };
+    const isAlone = (): boolean => {
+      const all = this.#membership?.processes ?? [];
+      return all.length > 0 && all.every(({ id }) => id === this.#id);
+    };
+    return { process: this.#name, machine: this.#machine, neighbours, isAlone };
   }
 
   get forGroups(): GroupProcesses {

@@ -151,6 +151,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
       this.#logNotice();
     },
     restart: (partition) => void this.#handOver(partition),
+    giveWay: () => this.#giveWay(),
     notice: () => this.#notice,
   };
   readonly #options: BrokerMemberOptions;
@@ -159,6 +160,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   readonly #onRebalance = new Set<() => void>();
   #finish: ((partition: number) => Promise<void>) | null = null;
   #isLooking = false;
+  #givesWay = false;
   #loggedNotice: string | null = null;
   readonly #offsets: GroupOffsets;
   readonly #commits: OffsetCommits;
@@ -441,6 +443,14 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     await this.#takeAssigned().catch((error: unknown) => this.fail(error));
   }
 
+  #giveWay(): void {
+    const { seams, group } = this.#options;
+    if (this.#givesWay || this.#options.giveWay === undefined) return;
+    this.#givesWay = true;
+    seams.log.info(`group ${group}: this process is shutting down, and hands its partitions to any member that stays`);
+    this.#options.giveWay();
+  }
+
   /** Idempotent. Never rejects. */
   #handOver(partition: number): Promise<void> | undefined {
     const share = this.cursor(partition);
@@ -493,7 +503,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   get #notice(): string | null {
     const { topic } = this.#options;
-    if (this.#wasAssigned && this.#assigned.size === 0)
+    if (this.#wasAssigned && this.#assigned.size === 0 && !this.#givesWay)
       return `this process has no partition of topic ${topic}, so it gets no work. Each process needs one: run "threadkeeper events grow ${topic} --partitions N"`;
     const awaited = [...this.#previous.awaited];
     const processes = [...new Set(awaited.map(([, { process }]) => process))].join(', ');

@@ -36,4 +36,11 @@ t('each partition has one member, whatever they claim, and however old the metad
   assert.is(assign([[0, 9], [0], '', 'null'], 4, 1), '0 1 2 3');
 });
 
+t('a member that gives way has partitions only if all members do', () => {
+  const leaving = (partition: number) =>
+    protocolOf(() => ({ partitions: [partition], count: 2, givesWay: true })).metadata;
+  assert.is(assign([leaving(1), [0]], 2), ' 01');
+  assert.is(assign([leaving(1), leaving(0)], 2), '1 0');
+});
+
 t.run();

@@ -29,6 +29,8 @@ export interface SharingNames {
   readonly process: string;
   readonly machine: string;
   readonly neighbours: Neighbours;
+  /** Whether it is known that no other process runs. */
+  readonly isAlone?: () => boolean;
 }
 
 export interface Sharing extends SharingNames {
