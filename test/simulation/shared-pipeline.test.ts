@@ -30,6 +30,8 @@ const KEYS = range(12, (at) => `t${at % 3}/${at}`);
 /** The last two outlast a handover, and `deaf` ignores its signal. */
 const TASK_MS: Readonly<Record<string, number>> = { short: 3000, long: 9000, deaf: 20_000 };
 const KINDS = ['plain', 'plain', 'plain', 'short', 'short', 'long', 'deaf', 'timer', 'retried', 'delayed', 'late'];
+/** The first call of such an event ignores its signal. The second kind also outlasts its timeout. */
+const CALL_MS: Readonly<Record<string, number>> = { slow: 20_000, overdue: 45_000 };
 /** These have no place in their key's order. A `late` one comes from a producer that still knows only one partition. */
 const UNORDERED = ['delayed', 'late'];
 
@@ -52,6 +54,8 @@ class World {
   /** By task: the processes in which it has started, and the one in which it runs. */
   readonly #starts = new Map<string, string[]>();
   readonly #running = new Map<string, string>();
+  /** By key: the process in which a call ignores its signal. */
+  readonly #calling = new Map<string | null, string>();
   readonly #killed = new Set<string>();
   readonly #failed = new Set<string>();
   readonly #problems: string[] = [];
@@ -99,7 +103,8 @@ class World {
 
   async #traffic(): Promise<void> {
     for (let left = this.#chance() < 0.1 ? 12 : 2; left > 0; left -= 1) {
-      const [id, type, key] = [`e${this.#sent.length}`, this.#pick(KINDS), this.#pick(KEYS)];
+      const kinds = this.#chance() < 0.04 ? Object.keys(CALL_MS) : KINDS;
+      const [id, type, key] = [`e${this.#sent.length}`, this.#pick(kinds), this.#pick(KEYS)];
       const delay = type === 'delayed' && { notbefore: new Date(this.#clock.now() + 30_000).toISOString() };
       const event = { specversion: '1.0', source: '/world', id, type, partitionkey: key, ...delay } as const;
       this.#sent.push({ id, type, key });
@@ -113,7 +118,7 @@ class World {
     const create = () => this.#handler(ownId);
     const use = defineHandler<undefined, Ledger>({ name: 'ledger', tasks: true, entries: true, create });
     const fair = this.#seed % 4 > 1 && { limits: { perTenant: {} } };
-    const handler = { use, concurrency: 8, stopTimeoutMs: STOP_MS, ...fair };
+    const handler = { use, concurrency: 8, stopTimeoutMs: STOP_MS, timeoutMs: 30_000, ...fair };
     const inline = { pipelines: [{ name: 'p', topic: 'in', propagator: { use: this.#broker.plugin }, handler }] };
     const { config, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
     const trace = (text: string): void => void (process.env.SEED && console.log(clock.elapsedMs(), ownId, text));
@@ -151,7 +156,15 @@ class World {
   #handler(process: string): TaskHandler<Ledger> {
     const ended = (id: string, state = EMPTY) => ({ state: { ...state, ended: [...state.ended, id] } });
     return {
-      handle: async ({ id, type }, { state = EMPTY, signal }) => {
+      handle: async ({ id, type }, { key, state = EMPTY, signal }) => {
+        const other = this.#calling.get(key) ?? '';
+        if (this.#processes.has(other)) this.#problems.push(`E351: key ${key} runs in ${other} and ${process}`);
+        if (type in CALL_MS && !this.#failed.has(id)) {
+          this.#failed.add(id);
+          this.#calling.set(key, process);
+          await this.#clock.wait(CALL_MS[type] ?? 0, NEVER);
+          if (this.#calling.get(key) === process) this.#calling.delete(key);
+        }
         await this.#clock.wait(30, signal);
         if (type === 'retried' && !this.#failed.has(id)) {
           this.#failed.add(id);

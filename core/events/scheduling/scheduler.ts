@@ -658,12 +658,12 @@ export class Scheduler {
   }
 
   /** Visits every queue. */
-  countIn(partition: number, status: 'running' | 'committing'): number {
-    let count = 0;
+  eventsIn(partition: number, status: 'running' | 'stale' | 'committing'): readonly PendingEvent[] {
+    const found: PendingEvent[] = [];
     for (const { first, cursor } of this.counts[status] === 0 ? [] : this.#queues.all())
       for (let at = first; at !== null && at !== cursor; at = at.next)
-        if (at.partition === partition && at.status === status) count += 1;
-    return count;
+        if (at.partition === partition && at.status === status) found.push(at);
+    return found;
   }
 
   /** Drops the events of a partition that was taken away or assigned again. Those that are out are finished when they come back. */

@@ -101,6 +101,11 @@ interface ExecutorOptions {
   readonly tasks?: { find(outcome: PendingEvent): EndedTask | null } | undefined;
   /** Whether a request's caller has withdrawn it. Undefined: that is not known yet. */
   readonly isWithdrawn?: ((delivery: Delivery) => boolean | undefined) | undefined;
+  /** Absent after operators, whose pipeline has its own. See lingering-events.ts. */
+  readonly lingering?: {
+    holdIfRunning(event: PendingEvent): boolean;
+    onTimedOut(events: readonly PendingEvent[], returned: Promise<void>): void;
+  };
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   readonly seams: Seams;
@@ -153,10 +158,11 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #findNext(): PendingEvent | null {
-    const { guard, gate, keys } = this.#options;
+    const { guard, gate, keys, lingering } = this.#options;
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
       if (next === null) return null;
+      if (lingering?.holdIfRunning(next)) continue;
       const { key } = next.delivery;
       this.#record = keys === null || key === null ? null : keys.latest(key);
       if (!next.kind.isPublished && this.#isObsolete(next)) {
@@ -322,7 +328,10 @@ export class Executor implements RunSource, CommitListener {
       shared !== null || (this.#scheduler.fair !== null && this.#options.runner.limits.perTenant !== undefined);
     const failure: Failure = mayPause && thrown.isRateLimited ? { ...thrown, isUnavailable: true } : thrown;
     // A call that has timed out still runs, so its key waits.
-    if (lingering !== undefined) void lingering.then(this.#hold(events)).then(this.#options.onChange);
+    if (lingering !== undefined) {
+      this.#options.lingering?.onTimedOut(events, lingering);
+      void lingering.then(this.#hold(events)).then(this.#options.onChange);
+    }
     if (this.isAborting) return this.#putBack(events);
     this.outage = failure.isUnavailable === true ? failure.message : null;
     if (shared !== null) shared.onFailed(failure, this.activeMs);

@@ -22,10 +22,14 @@ export interface LeavingTasks {
   leaveBehind(partition: number): void;
 }
 
+/** The same for the calls of its handler. */
+export type LeavingEvents = Pick<LeavingTasks, 'isCommitting' | 'leaveBehind'>;
+
 interface HandoverOptions {
   readonly scheduler: Scheduler;
   /** A reload may replace them meanwhile. */
   readonly tasks: () => LeavingTasks | null | undefined;
+  readonly events: () => LeavingEvents | undefined;
   readonly isOurs: () => boolean;
   readonly stopTimeoutMs: number;
   readonly seams: Seams;
@@ -34,22 +38,26 @@ interface HandoverOptions {
 
 /** @throws the signal's reason */
 export async function finishPartition(partition: number, options: HandoverOptions): Promise<void> {
-  const { scheduler, tasks, isOurs, stopTimeoutMs, seams, signal } = options;
+  const { scheduler, tasks, events, isOurs, stopTimeoutMs, seams, signal } = options;
   const waitWhile = async (holds: () => unknown, ms: number): Promise<void> => {
     for (const endMs = seams.clock.elapsedMs() + ms; isOurs() && holds() && seams.clock.elapsedMs() < endMs; )
       await seams.clock.wait(LOOK_MS, signal);
   };
+  const countOf = (status: 'running' | 'committing'): number => scheduler.eventsIn(partition, status).length;
   const reason = `partition ${partition} moves, and stopTimeoutMs has passed`;
-  await waitWhile(() => tasks()?.runningIn(partition) || scheduler.countIn(partition, 'running'), stopTimeoutMs);
+  await waitWhile(() => tasks()?.runningIn(partition) || countOf('running'), stopTimeoutMs);
   if (isOurs()) tasks()?.interrupt(reason, partition);
   await waitWhile(() => tasks()?.runningIn(partition), ABORTED_MS);
   if (isOurs()) tasks()?.leaveBehind(partition);
-  const isCommitting = () => tasks()?.isCommitting(partition) || scheduler.countIn(partition, 'committing') > 0;
+  if (isOurs()) events()?.leaveBehind(partition);
+  const isCommitting = () =>
+    tasks()?.isCommitting(partition) || events()?.isCommitting(partition) || countOf('committing') > 0;
   await waitWhile(isCommitting, COMMIT_MS);
   if (isOurs() && isCommitting())
     seams.log.warn(
       `partition ${partition} moves with results that were not committed within ${COMMIT_MS} ms: their work runs again`,
     );
-  const running = scheduler.countIn(partition, 'running');
-  if (running > 0 && isOurs()) seams.log.warn(`${running} running events are aborted, and run again: ${reason}`);
+  const running = countOf('running');
+  if (running > 0 && isOurs())
+    seams.log.warn(`${running} running events are aborted, and run again once their calls have returned: ${reason}`);
 }

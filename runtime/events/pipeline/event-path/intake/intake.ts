@@ -33,7 +33,7 @@ import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
 import { EndMarks } from './end-marks.ts';
-import { finishPartition, type LeavingTasks } from './handover.ts';
+import { finishPartition, type LeavingEvents, type LeavingTasks } from './handover.ts';
 import type { HomeWriterOptions } from './home-writer.ts';
 import { Homes } from './homes.ts';
 import { KeyGate } from './key-gate.ts';
@@ -82,6 +82,7 @@ export interface IntakeReader {
   /** Finished events whose offsets are not committed yet. */
   readonly settling: number;
   readonly tasks: LeavingTasks | null;
+  readonly lingering: LeavingEvents;
   /** A partition is about to move. */
   onLeaving(): void;
   /** The scheduler has more to do. */
@@ -390,6 +391,7 @@ export class Intake {
     await finishPartition(partition, {
       scheduler,
       tasks: () => this.#reader?.tasks,
+      events: () => this.#reader?.lingering,
       isOurs,
       stopTimeoutMs: settings.stopTimeoutMs,
       seams: this.#options.seams,

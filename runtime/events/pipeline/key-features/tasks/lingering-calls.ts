@@ -15,7 +15,12 @@ export const LINGER_LOOK_MS = 1000;
 /** How long it outlives its process. */
 const KEEP_MS = 10_000;
 
-interface LingeringOptions {
+const NOTES = { from: 'lingers/', before: 'lingers0', limit: Infinity } as const;
+
+/** A task, or what stands for an event (lingering-events.ts). */
+export type Call = Pick<StoredTask, 'ref' | 'home'>;
+
+export interface LingeringOptions {
   readonly intake: TaskIntake;
   readonly commits: Pick<Commits, 'add'>;
   readonly seams: Seams;
@@ -32,27 +37,32 @@ export class LingeringCalls {
     this.#options = options;
   }
 
-  has(task: StoredTask): boolean {
+  get isEmpty(): boolean {
+    const { intake, seams } = this.#options;
+    return !intake.store.isShared || intake.store.notes(NOTES).every(({ expiresMs }) => expiresMs <= seams.clock.now());
+  }
+
+  has(call: Call): boolean {
     const { store } = this.#options.intake;
-    return store.isShared && store.noteOf(nameOf(task)) !== null;
+    return store.isShared && store.noteOf(nameOf(call)) !== null;
   }
 
   /** Keeps the note until the call has ended. Never rejects. */
-  async announce(task: StoredTask, isRunning: () => boolean): Promise<void> {
+  async announce(call: Call, isRunning: () => boolean): Promise<void> {
     const { seams, signal } = this.#options;
     this.unannounced += 1;
-    await this.#write(task, 'true');
+    await this.#write(call, 'true');
     this.unannounced -= 1;
     for (let isOver = false; !isOver && !signal.aborted; ) {
       await seams.clock.wait(LINGER_LOOK_MS, signal).catch(() => {}); // closed
       isOver = !isRunning();
-      await this.#write(task, isOver ? null : 'true');
+      await this.#write(call, isOver ? null : 'true');
     }
   }
 
-  #write(task: StoredTask, text: string | null): Promise<unknown> {
+  #write(call: Call, text: string | null): Promise<unknown> {
     const { intake, commits, seams, onChange } = this.#options;
-    const note = { type: 'note', partition: task.home, name: nameOf(task), text } as const;
+    const note = { type: 'note', partition: call.home, name: nameOf(call), text } as const;
     const writer: RecordWriter = {
       countOf: () => 1,
       addRecords: (_, draft) => draft.add({ ...note, expiresMs: draft.nowMs + KEEP_MS }),
@@ -76,6 +86,6 @@ export class LingeringCalls {
 }
 
 /** By a hash, so that an erase need not find it. */
-function nameOf({ ref }: StoredTask): string {
+function nameOf({ ref }: Call): string {
   return `lingers/${ringHash(ref)}`;
 }

@@ -34,7 +34,7 @@ import { instantOf, type Seams } from '../../../shared/seams.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { EntryKeyFinders, HandlerRunner } from '../../base/handler/handler-runner.ts';
-import type { StepName } from '../../base/handler/outcome.ts';
+import type { Outcome, StepName } from '../../base/handler/outcome.ts';
 import { StartGate, type StartGateOptions } from '../../base/memory/start-gate.ts';
 import type { SinkCounts, SinkStatus } from '../../base/pipeline-status.ts';
 import type { Topics } from '../../base/topics/topics.ts';
@@ -62,6 +62,7 @@ import { waitingTenants } from '../../key-features/tenants/tenant-status.ts';
 import type { BlockWatch } from './block-watch.ts';
 import { DiskHold } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
+import { LingeringEvents } from './lingering-events.ts';
 import { WorkMeter } from './work-meter.ts';
 
 /** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
@@ -126,6 +127,7 @@ export class Sink implements IntakeReader {
   readonly replies: StoredReplies;
   readonly work: WorkMeter;
   readonly erasedUnread: ErasedUnread;
+  readonly lingering: LingeringEvents;
   isPaused = false;
   #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -204,6 +206,7 @@ export class Sink implements IntakeReader {
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
     this.erasedUnread = new ErasedUnread({ intake, commits: this.#committer, seams, isRunning, onChange });
+    this.lingering = new LingeringEvents(common);
     this.#executor = this.#newExecutor(onChange);
     this.#monitor = new FlowMonitor({
       flow: this,
@@ -216,13 +219,15 @@ export class Sink implements IntakeReader {
     });
     this.work = new WorkMeter({ sink: this, runner, clock: seams.clock });
     this.#steps = this.#listSteps().filter((step) => step !== null);
-    runner.listen((outcomes) => {
-      if (signal.aborted) return;
-      const { outage } = this.#executor;
-      this.#executor.onOutcomes(outcomes);
-      if (outage === null && this.#executor.outage !== null) this.#monitor.look();
-      this.onChange();
-    });
+    runner.listen((outcomes) => this.#onOutcomes(outcomes));
+  }
+
+  #onOutcomes(outcomes: readonly Outcome[]): void {
+    if (this.#closing.signal.aborted) return;
+    const { outage } = this.#executor;
+    this.#executor.onOutcomes(outcomes);
+    if (outage === null && this.#executor.outage !== null) this.#monitor.look();
+    this.onChange();
   }
 
   #newExecutor(onChange: () => void): Executor {
@@ -247,6 +252,7 @@ export class Sink implements IntakeReader {
       duplicates: this.#duplicates,
       timeline,
       tasks: this.tasks ?? undefined,
+      lingering: this.lingering,
       // A handler with tasks hears the cancel in time, and needs the request to make sense of it.
       isWithdrawn: this.tasks === null ? withdrawalCheck(peers, onChange) : undefined,
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
@@ -344,7 +350,8 @@ export class Sink implements IntakeReader {
     const { runner, seams } = this.#options;
     const { counts, stoppedPartitions, stored, fair, index } = this.#scheduler;
     const { slots, running, meanMs, inner } = runner.load;
-    const { feed, storeBytes, partitionProblem } = this.intake;
+    const { feed, storeBytes } = this.intake;
+    const partitionProblem = this.intake.partitionProblem ?? this.lingering.problem;
     const { keys, timers, delayed, problems, failed } = feed.counts;
     const [tenants, oldestMs] = [this.#tenants(), this.#scheduler.oldestMs(seams.clock.elapsedMs())];
     const memoryProblem = this.#gate.problem;
@@ -691,6 +698,7 @@ export class Sink implements IntakeReader {
       { step: (now) => scheduler.wake(now), waitMs: (now) => scheduler.waitMs(now) },
       { step: () => intake.markTimers() },
       // Start events, then tasks.
+      this.lingering,
       { step: () => this.#gate.step(), waitMs: (now) => this.#gate.nextMs - now.elapsedMs },
       { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
       intake.guard,
