@@ -652,14 +652,6 @@ export class Runtime extends Operations {
       ? await standInConfig(loaded)
       : { ...whole, propagator: null, topics: {}, pipelines: [] };
     const config = wantsPipelines ? whole : idle;
-    const eventLog: EventLogAccess = {
-      topic: async (name, ...asked) => {
-        const log = await this.eventLog();
-        const propagator = await log.topic(name, ...asked);
-        return this.#logObservers.track(await log.openTopic(name), propagator);
-      },
-      reader: async (topic) => await (await this.eventLog()).reader(topic),
-    };
     const places = new TopicPlaces({
       znodes,
       eventLog: this.hasEventLog ? () => this.eventLog() : null,
@@ -685,7 +677,7 @@ export class Runtime extends Operations {
       storeDirectory: storeDirectoryOf(config.ensemble),
       ...(file === null ? {} : { origin: file }),
       znodes,
-      ...(this.hasEventLog ? { eventLog } : {}),
+      ...(this.hasEventLog ? { eventLog: this.#eventLogAccess() } : {}),
       brokerGroups: async (seams, signal) => {
         const { openBrokerGroups } = await import('../events/topics/groups/broker-member.ts');
         const { BrokerLags } = await import('../events/topics/groups/broker-lags.ts');
@@ -706,12 +698,28 @@ export class Runtime extends Operations {
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#showPipelines(pipelines);
         await places.follow(pipelines);
-        await this.#openRegistry(config.ensemble, znodes);
-        await this.#openKafka(config.ensemble);
-        const registry = this.#registry === null ? {} : { registryUrl: this.#registry.url };
-        await onRunning?.(config as RunningConfig, { kafkaPorts: this.#kafka?.ports ?? [], ...registry });
+        const ports = await this.#openPorts(config.ensemble, znodes);
+        await onRunning?.(config as RunningConfig, ports);
       },
     });
+  }
+
+  #eventLogAccess(): EventLogAccess {
+    return {
+      topic: async (name, ...asked) => {
+        const log = await this.eventLog();
+        const propagator = await log.topic(name, ...asked);
+        return this.#logObservers.track(await log.openTopic(name), propagator);
+      },
+      reader: async (topic) => await (await this.eventLog()).reader(topic),
+    };
+  }
+
+  async #openPorts(ensemble: Config['ensemble'], znodes: ZnodesWithChildren) {
+    await this.#openRegistry(ensemble, znodes);
+    await this.#openKafka(ensemble);
+    const registry = this.#registry === null ? {} : { registryUrl: this.#registry.url };
+    return { kafkaPorts: this.#kafka?.ports ?? [], ...registry };
   }
 
   async #openCatalog(
