@@ -42,7 +42,9 @@ t('the log and the status report its starts, also after a restart, until its top
   await assertQuiet();
   for (const _ of [1, 2]) await runsOf(app, old).start();
   await untilLogged();
-  assert.match(formatStatus(await app.status()), /nothing reads topic old.* 2 events since pipeline old was forgotten/);
+  // The status has the last findings if a check is slow.
+  const finding = /nothing reads topic old.* 2 events since pipeline old was forgotten/;
+  await eventually(async () => finding.test(formatStatus(await app.status())));
   assert.is(lines.length, 1);
 
   await deploy([kept], { topics: { old: {} } });
@@ -51,7 +53,7 @@ t('the log and the status report its starts, also after a restart, until its top
   await untilLogged();
   assert.is((await app.status()).leftBehind?.length, 1);
   await (await app.eventLog()).deleteTopic('old');
-  assert.is((await app.status()).leftBehind, undefined);
+  await eventually(async () => (await app.status()).leftBehind === undefined);
   await assert.rejects(runsOf(app, old).start(), /old/);
 });
 

@@ -284,6 +284,7 @@ export class ConsumerGroup {
     while (from < offset) {
       const { events, next } = await readPiece(partition, { from, bytesMax: 4096 }, (logged) => logged.offset);
       if (events.some((found) => found < offset)) return true;
+      if (next <= from) throw new Error(`topic ${partition.topic} was closed`);
       from = next;
     }
     return false;
