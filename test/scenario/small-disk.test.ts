@@ -528,6 +528,8 @@ t('a seek to the start keeps the waiting events that have left the topic', async
   isBroken = false;
   runtime = await begin(config);
   await eventually(() => handled.includes('parked') && statusOf(runtime, 'p')?.delayed === 2);
+  // Until its result is committed, the seek would clear that event too.
+  await eventually(() => statusOf(runtime, 'p')?.stored === 2);
   await (await topicOf(runtime, 'in')).partition(0).removeBefore(4);
   await (await runtime.eventLog()).seek('in', 'p', 'end');
   await eventually(() => lines.join().includes('has cleared 2 delayed'));
@@ -613,7 +615,7 @@ t('seeks back keep the delayed events before their offset, and each runs once', 
     await seek(offset);
     await runtime.pipelines.keys.catchUp('p', {});
     runtime = await begin(config);
-    await eventually(() => statusOf(runtime, 'p')?.delayed === 3);
+    await eventually(() => statusOf(runtime, 'p')?.delayed === 3 && statusOf(runtime, 'p')?.stored === 3);
   }
   Date.now = () => now() + 2 * DAY_MS;
   await send('last');
