@@ -29,6 +29,8 @@ class SessionTrust {
   readonly #listeners = new Set<DoubtListener>();
   #cancelTimer: () => void = () => undefined;
   #stopListening: () => void = () => undefined;
+  /** A holder that has seen the doubt has stopped its work. It must lose its hold, even if a late reply confirms the session. */
+  #wasDoubted = false;
 
   /** Use `trustOf`. */
   constructor(client: Client) {
@@ -37,7 +39,9 @@ class SessionTrust {
 
   /** Checks the current time, even if the listeners have not been called yet. */
   get isTrusted(): boolean {
-    return !this.#hasEnded && this.#client.clock.nowMs() < this.#untilMs;
+    const isTrusted = !this.#wasDoubted && !this.#hasEnded && this.#client.clock.nowMs() < this.#untilMs;
+    this.#wasDoubted = !isTrusted && this.#listeners.size > 0;
+    return isTrusted;
   }
 
   /** Calls the listener once, when the session is in doubt or has ended. @returns a function that removes the listener */
@@ -65,6 +69,7 @@ class SessionTrust {
   }
 
   #stop(): void {
+    this.#wasDoubted = false;
     this.#cancelTimer();
     this.#stopListening();
   }
@@ -72,7 +77,7 @@ class SessionTrust {
   readonly #watchClock = (): void => {
     const leftMs = this.#untilMs - this.#client.clock.nowMs();
     if (this.#hasEnded) this.#tell('SESSION_ENDED');
-    else if (leftMs <= 0) this.#tell('SESSION_IN_DOUBT');
+    else if (leftMs <= 0 || this.#wasDoubted) this.#tell('SESSION_IN_DOUBT');
     else this.#cancelTimer = this.#client.clock.startTimer(Math.ceil(leftMs), this.#watchClock);
   };
 

@@ -55,6 +55,22 @@ t('an answer that lay about while the process stood still renews nothing', async
   assert.not(trust.isTrusted);
 });
 
+t('a doubt that a holder has seen is reported, although a reply arrives before the late timer', async () => {
+  const { servers, clock, trust, told } = start();
+  servers.last.accept({ timeoutMs: TIMEOUT_MS });
+  trust.onDoubt((code) => told.push(code));
+  await clock.advance(10_000);
+  const seen: boolean[] = [];
+  clock.startTimer(1, () => {
+    seen.push(trust.isTrusted);
+    servers.last.reply(SpecialXid.ping);
+    seen.push(trust.isTrusted);
+  });
+  await clock.jump(TRUSTED_MS - 9000);
+  assert.equal({ seen, told }, { seen: [false, false], told: ['SESSION_IN_DOUBT'] });
+  assert.ok(trust.isTrusted, 'for the next hold');
+});
+
 t('a connection that is replaced in time leaves the trust whole', async () => {
   const { servers, clock, client, trust, told } = start();
   servers.last.accept({ timeoutMs: TIMEOUT_MS });
