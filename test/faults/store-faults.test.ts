@@ -11,6 +11,7 @@ import { Worker } from 'node:worker_threads';
 import { StoreDamageError } from '../../core/events/store/ordered-store.ts';
 import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { openStore, removeStore, verifyStore } from '../../runtime/events/store/open-store.ts';
+import { connect } from '../../runtime/events/store/sqlite-connection.ts';
 import { STORE_FILE } from '../../runtime/events/store/sqlite-engine.ts';
 import { assertAtRound, saveRound } from '../kills/store-rounds.ts';
 import { Prng } from '../simulation/prng.ts';
@@ -125,8 +126,12 @@ t('on a full disk saves fail and reads continue, and with room again nothing is 
 
 t('the store works in a worker thread, and is free again when the thread is terminated', async () => {
   const directory = join(root.path, 'thread');
-  for (let life = 0; life < 2; life++) {
-    const worker = new Worker(PROGRAM, { argv: [directory, 'endless'], stdout: true });
+  const database = connect();
+  const isLibsql = database.isTransaction === undefined;
+  database.close();
+  // libsql aborts the process if its thread is terminated while it reads the arguments of a call.
+  for (const mode of isLibsql ? ['stuck', 'stuck'] : ['stuck', 'endless', 'endless']) {
+    const worker = new Worker(PROGRAM, { argv: [directory, mode], stdout: true });
     const [saved] = await once(worker.stdout, 'data');
     await worker.terminate();
     assert.ok((await savedRound(directory)) >= Number.parseInt(String(saved), 10));

@@ -1,6 +1,7 @@
-/** `node store-process.js DIR endless|full`: saves rounds to an ordered store, until it is killed or through a full disk. */
+/** `node store-process.js DIR endless|stuck|full`: saves rounds to an ordered store, until it is killed or through a full disk. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StoreDamageError } from '../../core/events/store/ordered-store.ts';
 import { openStore } from '../../runtime/events/store/open-store.ts';
 import { assertAtRound, saveRound } from './store-rounds.ts';
@@ -13,6 +14,15 @@ while (mode === 'endless') {
   await saveRound(store, ++round);
   console.log(round);
   if (round % 3 === 0) await store.purge();
+}
+
+// Blocks in the middle of a save, between two calls of the engine.
+if (mode === 'stuck') {
+  await saveRound(store, ++round);
+  void saveRound(store, round + 1);
+  await nextTurn();
+  console.log(round);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
 }
 
 /** The engine writes from native code, so only the kernel can make its writes fail. */
