@@ -1,7 +1,7 @@
 /**
- * A start that becomes a dead letter begins no run. Its key then shows as `failed`, in place of an earlier run or of nothing. Only the
- * labels and the view change, so a redrive or a later start finds the key as it was. An open or failed run stays visible, because you
- * can still act on it.
+ * A start that becomes a dead letter begins no run. Its key then shows as `failed`, in place of an earlier run or of nothing. That run's
+ * stream is cleared, but its steps and result stay, so a redrive or a later start finds the key as it was. An open or failed run stays
+ * visible, because you can still act on it.
  */
 
 import { messageOf } from './errors.ts';
