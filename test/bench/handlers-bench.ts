@@ -127,7 +127,8 @@ async function compareWith(baseline: string, rows: readonly Row[], options: Benc
 
 async function ratesInTurns(checkouts: readonly string[], row: string, { directory, warmup, seconds }: BenchOptions) {
   const script = new URL('./handlers-side.js', import.meta.url);
-  const sides = checkouts.map((checkout) => ({ child: own(fork(script, [checkout, row, directory])), sum: 0 }));
+  const parent = await mkdtemp(join(directory, 'tk-bench-turns-'));
+  const sides = checkouts.map((checkout) => ({ child: own(fork(script, [checkout, row, parent])), sum: 0 }));
   const rateOf = async (child: ChildProcess, turn: Turn): Promise<number> => {
     child.send(turn);
     return (await once(child, 'message'))[0];
@@ -137,6 +138,7 @@ async function ratesInTurns(checkouts: readonly string[], row: string, { directo
   const turns = Math.ceil(seconds / TURN.seconds);
   for (let turn = 0; turn < turns; turn += 1) for (const side of sides) side.sum += await rateOf(side.child, TURN);
   for (const { child } of sides) await end(child);
+  rmSync(parent, { recursive: true, force: true });
   return sides.map(({ sum }) => sum / turns);
 }
 
