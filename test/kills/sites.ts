@@ -105,6 +105,14 @@ async function reload(directory: string, process: { reload(): Promise<void> } | 
   await process?.reload();
 }
 
+/** For 4 to 12 s. A process doubts its session after 6.7 s without a reply, and loses it after 10. */
+async function freeze(frozen: ThreadkeeperProcess | undefined, draw: number): Promise<void> {
+  if (frozen === undefined) return;
+  frozen.freeze();
+  await delay(4000 + 8000 * draw);
+  process.kill(frozen.pid, 'SIGCONT');
+}
+
 /** @param reusesOffsets  whether the restored data first gets other commits, so that the topic reaches the store's offset again */
 async function restoreBesideNewerStore(
   service: KilledService,
@@ -218,6 +226,7 @@ export async function overKafka(directory: string, { configAt, names }: Program)
     await startAll();
     if (kind === 'grow') return grow(kafka.address);
     if (kind === 'reload') return reload(directory, running.get(name));
+    if (kind === 'freeze') return freeze(running.get(name), (draw * names.length) % 1);
     if (kind === 'deleteStore') return whileStopped(name, deleteStores);
     if (kind === 'flipBits') return whileStopped(name, (folder) => flipBitsInStores(folder, draw));
     if (kind === 'restore') {

@@ -17,7 +17,7 @@ export async function keyedStateSoak(over: 'log' | 'kafka', { events, seed }: So
     seed,
     events,
     keys: KEYS,
-    kills: { ...often, ...ofStore, start: rounds, leader: rounds, replica: rounds, majority: ofLog, freeze: ofLog },
+    kills: { ...often, ...ofStore, start: rounds, leader: rounds, replica: rounds, majority: ofLog, freeze: rounds },
     onKill: (kind, jobs) => process.stdout.write(`${jobs} of ${events} events, kill: ${kind}\n`),
   });
   process.stdout.write(
