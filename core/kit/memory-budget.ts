@@ -41,11 +41,11 @@ export class MemoryBudget {
   workBytes = 0;
   cachedBytes = 0;
   evictions = 0;
+  busyAccounts = 0;
   readonly #cachesBytesMax: number;
   readonly #measure: () => number;
   /** In the order of their last use. */
   readonly #cached = new Set<CachedItem>();
-  #busyAccounts = 0;
 
   /** @param measure  returns the share of the limit that is in use, garbage included */
   constructor(limitBytes: number, measure: () => number) {
@@ -56,33 +56,18 @@ export class MemoryBudget {
     this.#measure = measure;
   }
 
+  get isUseHigh(): boolean {
+    return this.#measure() > HIGH_USE;
+  }
+
   /**
    * @param usefulBytes  where more would gain no speed
    * @param signal  closes the account, whose bytes then stay 0
    */
   workAccount(usefulBytes = Infinity, signal?: AbortSignal): WorkAccount {
-    const budget = this;
-    let own = 0;
-    const account = {
-      get bytes() {
-        return own;
-      },
-      set bytes(wanted) {
-        const bytes = signal?.aborted ? 0 : wanted;
-        budget.#busyAccounts += Math.sign(bytes) - Math.sign(own);
-        budget.workBytes += bytes - own;
-        own = bytes;
-        if (budget.workBytes + budget.cachedBytes > budget.bytesMax) budget.trim();
-      },
-      get room() {
-        const part = budget.workBytesMax / (budget.#busyAccounts + Number(own === 0));
-        return Math.min(usefulBytes - own, Math.max(part - own, budget.workBytesMax - budget.workBytes));
-      },
-      get isCrowded(): boolean {
-        return account.room <= 0 && budget.#measure() > HIGH_USE;
-      },
-    };
-    signal?.addEventListener('abort', () => (account.bytes = 0), { once: true });
+    const account = new Account(this, usefulBytes);
+    if (signal?.aborted) account.close();
+    signal?.addEventListener('abort', () => account.close(), { once: true });
     return account;
   }
 
@@ -121,12 +106,53 @@ export class MemoryBudget {
   /** Evicts what does not fit, except the item that was used last. */
   trim(): void {
     const left = Math.max(this.bytesMax - this.workBytes, this.#cachesBytesMax / 2);
-    const max = this.#measure() > HIGH_USE ? SHARE.cachesMin * this.limitBytes : Math.min(this.#cachesBytesMax, left);
+    const max = this.isUseHigh ? SHARE.cachesMin * this.limitBytes : Math.min(this.#cachesBytesMax, left);
     if (this.cachedBytes <= max) return;
     for (const oldest of this.#cached) {
       if (this.cachedBytes <= max || this.#cached.size === 1) return;
       this.evictions += 1;
       oldest.evict();
     }
+  }
+}
+
+/** A class, because each event uses several accounts, and V8 cannot cache the accessors of an object literal. */
+class Account implements WorkAccount {
+  readonly #budget: MemoryBudget;
+  readonly #usefulBytes: number;
+  #bytes = 0;
+  #isClosed = false;
+
+  constructor(budget: MemoryBudget, usefulBytes: number) {
+    this.#budget = budget;
+    this.#usefulBytes = usefulBytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  set bytes(bytes: number) {
+    if (this.#isClosed) return;
+    const budget = this.#budget;
+    budget.busyAccounts += Math.sign(bytes) - Math.sign(this.#bytes);
+    budget.workBytes += bytes - this.#bytes;
+    this.#bytes = bytes;
+    if (budget.workBytes + budget.cachedBytes > budget.bytesMax) budget.trim();
+  }
+
+  get room(): number {
+    const { workBytesMax, workBytes, busyAccounts } = this.#budget;
+    const part = workBytesMax / (busyAccounts + Number(this.#bytes === 0));
+    return Math.min(this.#usefulBytes - this.#bytes, Math.max(part - this.#bytes, workBytesMax - workBytes));
+  }
+
+  get isCrowded(): boolean {
+    return this.room <= 0 && this.#budget.isUseHigh;
+  }
+
+  close(): void {
+    this.bytes = 0;
+    this.#isClosed = true;
   }
 }

@@ -168,8 +168,10 @@ export class TopicLog implements Propagator {
       if (refusal !== null) throw new PublishRefusedError(new OwnerError('DISK_FULL', refusal), events);
       if (this.#looksForRepetitions) await this.#windowsReady(routed);
       const { shares, pending } = this.#admit(routed, 'publish');
-      const [refused, awaited] = await Promise.all([this.#publishShares(shares), Promise.allSettled(pending)]);
-      const others = awaited.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
+      // Most calls repeat nothing, and promises are much of what a single event costs.
+      const originals = pending.length === 0 ? null : failuresOf(pending);
+      const refused = await this.#publishShares(shares);
+      const others = originals === null ? [] : await originals;
       if (refused.size > 0 || others.length > 0) {
         const missing = shares.filter((share) => refused.has(share));
         throw this.#failureOf([...missing.map((share) => refused.get(share)), ...others], missing, events);
@@ -407,6 +409,11 @@ function inBatches(share: Share): readonly Share[] {
   return [events.slice(0, half), events.slice(half)].flatMap((part) => {
     return inBatches({ partition, events: part, bytes: part.reduce((sum, event) => sum + eventBytes(event), 0) });
   });
+}
+
+async function failuresOf(promises: readonly Promise<void>[]): Promise<unknown[]> {
+  const outcomes = await Promise.allSettled(promises);
+  return outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
 }
 
 function totalBytes(shares: readonly Share[]): number {
