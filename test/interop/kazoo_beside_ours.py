@@ -36,6 +36,7 @@ def read_lock():
 def barriers():
     """Waits at a barrier that we set, then goes through double barriers with a member of ours, one after the other."""
     zk = client()
+    zk.sync("/")
     single = zk.Barrier("/mixed/gate")
     assert not single.wait(0)
     pause("waiting")

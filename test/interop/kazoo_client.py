@@ -83,6 +83,7 @@ def watches():
 def data_watch():
     watcher, writer = client(), client()
     writer.create("/kazoo-data", b"0")
+    watcher.sync("/")  # its replica may be behind the writer's
     last, done = [], threading.Event()
 
     @watcher.DataWatch("/kazoo-data")
@@ -94,7 +95,7 @@ def data_watch():
     for number in range(1, 51):
         writer.set("/kazoo-data", b"%d" % number)
     assert done.wait(PATIENCE), last
-    assert last == sorted(last, key=int), "states went back in time"
+    assert last == sorted(set(last), key=int), last
     writer.stop()
     watcher.stop()
 

@@ -181,6 +181,7 @@ def queues():
 def watchers():
     watcher, writer = clients(2)
     writer.ensure_path("/watchers")
+    watcher.sync("/")
     children, states = [], []
 
     @watcher.ChildrenWatch("/watchers", send_event=True)
@@ -195,6 +196,7 @@ def watchers():
         writer.create("/watchers/%d" % number, b"new")
     eventually(lambda: children[-1] == [str(number) for number in range(10)])
     assert children == sorted(children, key=len), "children went back in time"
+    eventually(lambda: states[-1] == (b"new", "CREATED"))
     writer.set("/watchers/5", b"changed")
     eventually(lambda: states[-1] == (b"changed", "CHANGED"))
     writer.delete("/watchers/5")
@@ -235,7 +237,8 @@ def tree_cache():
     assert cache.get_children("/cache") == {"before", "a"}
     writer.delete("/cache/a", recursive=True)
     eventually(lambda: cache.get_data("/cache/a") is None)
-    assert (TreeEvent.NODE_REMOVED, "/cache/a/b") in events, events
+    # kazoo calls listeners on another thread, after it has changed the cache.
+    eventually(lambda: (TreeEvent.NODE_REMOVED, "/cache/a/b") in events)
     cache.close()
     stop(watcher, writer)
 
