@@ -94,7 +94,8 @@ export class Cancels {
     const partition = key === null ? 0 : partitionOfKey(key, Math.max(1, Object.keys(ends.ends).length));
     const redriven: string[] = [];
     const name = cancelNoteName(key, unique);
-    const mark: CancelMark = { key, id, name, partition, atMs, topic: intake.topic.name, ...ends, redriven };
+    const topic = intake.topic.name;
+    const mark: CancelMark = { key, id, name, partition, atMs, topic, ...ends, redriven, ignoresTimes: true };
     const stopped = this.stop(({ delivery }) => (hasOffset(mark, delivery) ? covers : isSelected)(mark, delivery));
     const known = [...stopped.map(({ delivery }) => delivery), ...stored.filter((one) => isSelected(mark, one))];
     for (const id of new Set(known.filter((one) => !hasOffset(mark, one)).map(({ event }) => event.id)))
