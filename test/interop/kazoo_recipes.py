@@ -302,7 +302,12 @@ def watches_survive():
     watcher.sync("/")
     seen, names = [], []
     watcher.DataWatch("/surviving")(lambda data, stat: seen.append(int(data)))
-    watcher.ChildrenWatch("/surviving")(lambda children: names.append(len(children)))
+
+    # Not ChildrenWatch: it never sets its watch again if the connection drops right after a response.
+    def watch_children(event=None):
+        names.append(len(watcher.retry(watcher.get_children, "/surviving", watch_children)))
+
+    watch_children()
     killed = threading.Event()
 
     def write():
@@ -311,7 +316,8 @@ def watches_survive():
             number += 1
             writer.retry(writer.set, "/surviving", b"%d" % number)
             writer.retry(writer.ensure_path, "/surviving/%d" % number)
-        eventually(lambda: seen[-1] == number and names[-1] == number)
+        eventually(lambda: seen[-1] == number)
+        eventually(lambda: names[-1] == number)
 
     def tell():
         eventually(lambda: len(seen) > 3)
