@@ -59,7 +59,9 @@ export type PartitionedRecord = MessageRecord & { readonly partition: number; re
 interface PartitionWrite {
   readonly partition: number;
   /** Still to write. */
-  readonly batches: (readonly PartitionedRecord[])[];
+  readonly batches: PartitionedRecord[][];
+  /** The size of all its records. */
+  bytes: number;
   readonly placed: WrittenRange[];
   readonly refused: PartitionedRecord[];
   /** Why the last of them was refused. */
@@ -113,8 +115,20 @@ export class KafkaWriter {
   /** Cuts records into batches that a broker takes. */
   plan(records: readonly PartitionedRecord[]): readonly PartitionWrite[] {
     return Array.from(batchesOf(records, this.#options.eventBytesMax), ([partition, batches]) => {
-      return { partition, batches, placed: [], refused: [], fault: '' };
+      const bytes = batches.flat().reduce((sum, record) => sum + bytesOf(record), 0);
+      return { partition, batches, bytes, placed: [], refused: [], fault: '' };
     });
+  }
+
+  /** Adds the records of a later write to the last batch of one that has not begun. @returns false if they do not fit */
+  merge(work: PartitionWrite, later: PartitionWrite): boolean {
+    const [batch = [], records] = [work.batches.at(-1), later.batches.flat()];
+    const firstMs = Number(batch[0]?.timestamp);
+    if (work.bytes + later.bytes > this.#options.eventBytesMax) return false;
+    if (records.some(({ timestamp }) => Math.abs(Number(timestamp) - firstMs) > BATCH_SPAN_MS)) return false;
+    batch.push(...records);
+    work.bytes += later.bytes;
+    return true;
   }
 
   /**
@@ -211,12 +225,20 @@ export function rethrow(error: unknown): never {
   throw error;
 }
 
-/** Publishes without transactions. */
+interface QueuedWrite {
+  readonly work: PartitionWrite;
+  readonly signal: AbortSignal;
+  readonly ended: Promise<void>;
+}
+
+/** Publishes without transactions. Publishes that wait for a partition share a batch. */
 export class IdempotentProducer {
   readonly #cluster: KafkaCluster;
   readonly #writer: KafkaWriter;
   /** By partition. */
   readonly #writes = new SerialQueues<number>();
+  /** The last write of each partition, until it begins. A batch that was sent must not change. */
+  readonly #waiting = new Map<number, QueuedWrite>();
   #sender: Sender | null = null;
   #opening: Promise<Sender> | null = null;
 
@@ -228,18 +250,45 @@ export class IdempotentProducer {
   /** Resolves once the events are queued for their partitions. One call at a time keeps their order. */
   async enqueue(events: readonly CloudEvent[], signal: AbortSignal): Promise<{ readonly written: Promise<void> }> {
     const records = await this.#cluster.withRetries('an event', () => this.#writer.place(events), { signal });
-    const works = this.#writer.plan(records);
-    const writes = works.map((work) => this.#writes.run(work.partition, () => this.#write(work, signal)));
-    return { written: allEnded(writes).then(() => this.#conclude(works, signal)) };
+    const writes = this.#writer.plan(records).map((work) => this.#queue(work, signal));
+    return { written: this.#conclude(records, writes, signal) };
   }
 
-  async #conclude(works: readonly PartitionWrite[], signal: AbortSignal): Promise<void> {
-    const left = works.flatMap(({ batches }) => eventsOf(batches.flat()));
+  /** Joins the partition's last write if that has not begun. They must share their signal, so that an abort ends no other publish. */
+  #queue(work: PartitionWrite, signal: AbortSignal): QueuedWrite {
+    const { partition } = work;
+    const last = this.#waiting.get(partition);
+    if (last?.signal === signal && this.#writer.merge(last.work, work)) return last;
+    const ended = this.#writes.run(partition, () => {
+      if (this.#waiting.get(partition)?.work === work) this.#waiting.delete(partition);
+      return this.#write(work, signal);
+    });
+    const write = { work, signal, ended };
+    this.#waiting.set(partition, write);
+    return write;
+  }
+
+  /** A write may have records of other publishes too. Only its own records decide how a publish ends. */
+  async #conclude(
+    records: readonly PartitionedRecord[],
+    writes: readonly QueuedWrite[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    await Promise.allSettled(writes.map(({ ended }) => ended));
+    const own = new Set(records);
+    const ownEvents = (all: readonly PartitionedRecord[]) => eventsOf(all.filter((record) => own.has(record)));
+    const left: CloudEvent[] = [];
+    for (const { work, ended } of writes) {
+      const unwritten = work.batches.flatMap(ownEvents);
+      if (unwritten.length > 0) await ended;
+      left.push(...unwritten);
+    }
     if (left.length > 0) await (await this.enqueue(left, signal)).written;
-    const refused = works.flatMap((work) => eventsOf(work.refused));
-    if (refused.length === 0) return;
+    const refused = writes.flatMap(({ work }) => ownEvents(work.refused));
+    if (refused[0] === undefined) return;
+    const message = `topic ${this.#cluster.topic}: ${this.#writer.faultOf(refused[0])}`;
     // The caller must not publish the others again. When it retries these, `faultOf` knows them.
-    throw Object.assign(new Error(works.find(({ fault }) => fault !== '')?.fault), { retryable: true, refused });
+    throw Object.assign(new Error(message), { retryable: true, refused });
   }
 
   /** Leaves batches over if their partition is gone. */
