@@ -151,6 +151,30 @@ faults(
   },
 );
 
+faults('a writer that closes at any point of a prepare, and reports no outcome, blocks no later one', async () => {
+  await withBench(kafka(`127.0.0.1:${port}`), async ({ open }) => {
+    const topic = await open();
+    for (let point = 1, isReached = true; isReached; point += 1) {
+      const closing = new AbortController();
+      const { signal } = closing;
+      let checks = 0;
+      // It closes right after one of the checks, as when a generator loses its lease.
+      signal.throwIfAborted = () => {
+        if (signal.aborted) throw signal.reason;
+        if (++checks === point) closing.abort();
+      };
+      await topic.prepare?.([event('closed', 0)], signal).catch((error) => assert.is(error, signal.reason));
+      isReached = signal.aborted;
+      assert.ok(isReached || point > 3);
+      closing.abort();
+      let isPrepared = false;
+      const next = topic.prepare?.([event('next', 0)], NEVER).finally(() => (isPrepared = true));
+      await eventually(() => isPrepared, { withinMs: 60_000 });
+      (await next)?.aborted();
+    }
+  });
+});
+
 faults('the lag of a pipeline is in the metrics', async () => {
   let release = (): void => {};
   const held = new Promise<void>((resolve) => (release = resolve));

@@ -92,7 +92,11 @@ export class KafkaTransactions {
     const records = await this.#cluster.withRetries('an event', place, { signal });
     const end = await this.#lock.acquire();
     try {
-      return this.#partOf(await this.#write(records, signal), await this.#ownRecord(signal), { end, signal });
+      const record = await this.#write(records, signal);
+      const own = await this.#ownRecord(signal);
+      // A closed caller may report no outcome, and the part would miss the abort. It would then keep the lock forever.
+      if (signal.aborted) throw signal.reason;
+      return this.#partOf(record, own, { end, signal });
     } catch (error) {
       end();
       throw error;
