@@ -18,6 +18,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { KeyedStateModel } from './keyed-state-model.ts';
 import { planKills } from './kill-plan.ts';
 import {
+  killOrReport,
   LOOK_EVERY_MS,
   type Mishap,
   overKafka,
@@ -84,7 +85,7 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
       const { jobs } = await untilProgress(site, ({ jobs }) => jobs >= atEvents);
       await delay(kill.pauseMs);
       const repliedBefore = new Set(replies.keys());
-      await site.kill(kill);
+      await killOrReport(site, kill);
       // A restore undoes what was committed after its backup.
       if (kill.kind === 'restore') {
         for (const n of replies.keys()) if (!repliedBefore.has(n)) replies.delete(n);

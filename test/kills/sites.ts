@@ -17,6 +17,7 @@ import { KilledService } from '../support/killed-service.ts';
 import { runThreadkeeper, startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { carryOut } from './carry-out.ts';
 import type { KillKind, PlannedKill } from './kill-plan.ts';
+import { type StalledProcess, stallError } from './stall-report.ts';
 import { copyStores, deleteStores, findStores, flipBitsInStores } from './store-mishaps.ts';
 
 const PARTITIONS = 6;
@@ -47,8 +48,7 @@ export interface Site {
   readonly client: ObservableClient;
   /** The path below which the client sees the pipelines' znodes. */
   readonly root: string;
-  /** The end of what the running processes have logged. */
-  readonly output: string;
+  readonly processes: readonly StalledProcess[];
   start(): Promise<void>;
   /** Resolves once it is done, and what was ended is started again. */
   kill(kill: PlannedKill<Mishap>): Promise<void>;
@@ -77,9 +77,16 @@ export async function untilProgress(site: Site, isReached: (progress: Progress) 
     if (results !== null && isReached(progress)) return progress;
     if (results !== null && JSON.stringify(progress) !== last)
       [last, movedMs] = [JSON.stringify(progress), performance.now()];
-    if (performance.now() - movedMs > STUCK_MS) throw new Error(`it is stuck at ${last}\n${site.output}`);
+    if (performance.now() - movedMs > STUCK_MS) throw await stallError(`it is stuck at ${last}`, site);
     await delay(LOOK_EVERY_MS);
   }
+}
+
+/** A kill waits for the processes too, so it may be the first to meet a stall. */
+export async function killOrReport(site: Site, kill: PlannedKill<Mishap>): Promise<void> {
+  await site.kill(kill).catch(async (cause: unknown) => {
+    throw Object.assign(await stallError(`${kill.kind} failed: ${String(cause)}`, site), { cause });
+  });
 }
 
 /** Adds a partition to the jobs' topic, as an operator would. */
@@ -165,8 +172,8 @@ export async function overLog(directory: string, { configAt }: Program): Promise
     get client() {
       return service.client;
     },
-    get output() {
-      return service.output.slice(-6000);
+    get processes() {
+      return [{ name: 'service', flags: ['--client-port', String(service.clientPort)], log: service.output }];
     },
     start: () => service.start(),
     kill,
@@ -252,8 +259,8 @@ export async function overKafka(directory: string, { configAt, names }: Program)
     get client() {
       return client;
     },
-    get output() {
-      return [...running].map(([name, { stderr }]) => `${name}:\n${stderr.slice(-3000)}`).join('\n');
+    get processes() {
+      return Array.from(running, ([name, { pid, stderr }]) => ({ name, flags: ['--pid', String(pid)], log: stderr }));
     },
     start: startAll,
     kill,

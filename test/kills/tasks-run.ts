@@ -18,6 +18,7 @@ import { kindOf, type Step } from '../support/plugins/task-work.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { planKills } from './kill-plan.ts';
 import {
+  killOrReport,
   LOOK_EVERY_MS,
   type Mishap,
   overKafka,
@@ -56,7 +57,7 @@ export async function tasksRun<Kind extends Mishap>({ over, kills, onKill, ...wo
       const { jobs, pending } = await untilProgress(site, ({ jobs }) => jobs >= kill.atEvents);
       await delay(kill.pauseMs);
       if (kill.kind === 'restore') appendFileSync(calls, `\n${RESTORE}`);
-      await site.kill(kill);
+      await killOrReport(site, kill);
       if (kill.kind === 'restore') appendFileSync(calls, `\n${RESTORE}`);
       onKill?.(kill.kind, jobs, pending);
     }
