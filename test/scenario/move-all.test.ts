@@ -3,6 +3,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Kafka } from 'kafkajs';
+import { firstValueFrom } from 'rxjs';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
@@ -567,6 +568,27 @@ for (const [how, from, to] of [
       ['bob', 'backdated', 'last'],
     );
   });
+
+t('a move back accepts what an erase on Kafka took from the old copy, and does not bring it back', async () => {
+  flow = { ...flow, topics: { orders: { partitions: 1 } } };
+  await restart('log');
+  for (const [at, key] of ['ada', 'bob', 'ada', 'bob'].entries()) await count(key, 1 + (at >> 1));
+  await count('ada', 3);
+  await (await app.eventLog()).seek('orders', 'audit', { offset: 2 });
+  await moveAll('kafka');
+  await restart('kafka');
+  await app.erase('ada');
+  await count('bob', 3);
+  for (const _ of ['once', 'repeated'])
+    assert.match(await moveAll('log'), /^orders: 3 events .* erase.*If you erased keys on Kafka/ims);
+  await restart('log');
+  await count('bob', 4);
+  assert.equal([calls.length, await app.stateOf('counter', 'ada')], [7, undefined]);
+  assert.match(await events('tail', 'orders', '--from', 'start'), /^0 ([^\n]*"bob"\n){4}$/);
+  const consumer = await app.consumer('orders', { group: 'audit' });
+  assert.is((await firstValueFrom(consumer.deliveries$)).offset, 3);
+  await consumer.close();
+});
 
 t('a cancel after a move covers a long backlog that was read before it', async () => {
   const limit = (perTenant: { readonly perSecond?: number }): void => {

@@ -1,6 +1,6 @@
 /**
  * What a move of a topic between two logs knows of their records, and how it judges a copy: every record of the source is in the
- * copy once, in its order, as it was, and nothing else is. Excused is only what either side's own settings may have deleted since.
+ * copy once, in its order, as it was, and nothing else is. Excused is only what either side's own settings, or an erase, may have deleted since.
  */
 
 import type { RawRecord } from '../envelope/carried-record.ts';

@@ -35,6 +35,7 @@ export class Comparison {
   /** Found on both sides, the same. */
   events = 0;
   deletedThere = 0;
+  erasedThere = 0;
   readonly #sides: ComparedSides;
   readonly #partition: number;
   readonly #hash = createHash('sha256');
@@ -58,8 +59,9 @@ export class Comparison {
     const [source, copy] = this.#cursors(this.#end, end);
     for (let record = await source.head(); record !== null; record = await source.next()) {
       const found = await this.#find(record, copy, this.events === 0);
-      if (found === null) {
-        this.deletedThere += 1;
+      if (typeof found === 'string') {
+        if (found === 'erased') this.erasedThere += 1;
+        else this.deletedThere += 1;
         continue;
       }
       if (this.events % SAMPLE_EVERY === 0) this.#samples.push({ source: record.offset, copy: found.offset });
@@ -98,7 +100,8 @@ export class Comparison {
     const [source, copy] = this.#cursors(sample, this.#end);
     for (let record = await source.head(); record !== null && wanted.length > 0; record = await source.next()) {
       const same = await this.#find(record, copy, found.size === 0);
-      while (same !== null && (wanted.at(-1) ?? Infinity) <= record.offset) found.set(wanted.pop() ?? 0, same.offset);
+      while (typeof same !== 'string' && (wanted.at(-1) ?? Infinity) <= record.offset)
+        found.set(wanted.pop() ?? 0, same.offset);
     }
     return found;
   }
@@ -106,28 +109,39 @@ export class Comparison {
   #cursors(from: Offsets, end: Offsets): readonly [RecordCursor, RecordCursor] {
     const { source, target } = this.#sides;
     return [
-      new RecordCursor(source.scan(this.#partition, from.source, end.source)),
-      new RecordCursor(target.scan(this.#partition, from.copy, end.copy)),
+      new RecordCursor(source, this.#partition, { from: from.source, end: end.source }),
+      new RecordCursor(target, this.#partition, { from: from.copy, end: end.copy }),
     ];
   }
 
-  /** Takes the record's copy from the cursor. @returns null if it was deleted there */
-  async #find(record: RecordAtOffset, copy: RecordCursor, isFirst: boolean): Promise<RecordAtOffset | null> {
+  /** Takes the record's copy from the cursor, or says why there is none. */
+  async #find(
+    record: RecordAtOffset,
+    copy: RecordCursor,
+    isFirst: boolean,
+  ): Promise<RecordAtOffset | 'deleted' | 'erased'> {
     const { source, target, nowMs } = this.#sides;
     const mayBeDeleted = mayDelete(target.settings, record, { nowMs: nowMs(), isFirst });
     for (let found = await copy.head(); ; found = await copy.next()) {
       const isEqual = found !== null && isSameRecord(record, found);
       const relation = relate({ source: record, copy: found, isEqual, mayBeDeleted });
-      if (relation === 'same') {
+      if (relation === 'same' && found !== null) {
         copy.take();
         return found;
       }
-      if (relation === 'missing' && mayBeDeleted) return null;
+      if (relation === 'missing' && mayBeDeleted) return 'deleted';
+      if (this.#wasErased(record, copy)) return 'erased';
       if (relation === 'extra' && found !== null && this.#mayLack(found, isFirst)) continue;
       const what = `partition ${this.#partition}, offset ${record.offset} of ${source.name}`;
       const where = found === null ? 'has an end before it' : `has something else at offset ${found.offset}`;
       throw new Error(`the copy differs at ${what}: ${target.name} ${where}. ${REMEDY}`);
     }
+  }
+
+  /** An erase on Kafka also cleans the old topic here. In a move back, Kafka's record names the offset that it had there. */
+  #wasErased({ origin, record }: RecordAtOffset, copy: RecordCursor): boolean {
+    if (origin === null || record.key === null || !copy.skips(origin)) return false;
+    return this.#sides.target.mayHaveErased?.(this.#partition, origin) === true;
   }
 
   /** Whether the source may have deleted this record of the copy. One with an origin has surely been there. */
@@ -146,9 +160,14 @@ class RecordCursor {
   #piece: readonly RecordAtOffset[] = [];
   #at = 0;
   #isOver = false;
+  /** The offset after the last record that was taken. */
+  #from: number;
+  readonly #end: number;
 
-  constructor(pieces: AsyncIterable<readonly RecordAtOffset[]>) {
-    this.#pieces = pieces[Symbol.asyncIterator]();
+  constructor(side: MoveSide, partition: number, { from, end }: { readonly from: number; readonly end: number }) {
+    this.#pieces = side.scan(partition, from, end)[Symbol.asyncIterator]();
+    this.#from = from;
+    this.#end = end;
   }
 
   /** The record that is next; null at the end. */
@@ -162,7 +181,13 @@ class RecordCursor {
     return this.#piece[this.#at] ?? null;
   }
 
+  /** Whether the offset is in the gap before the record that `head` has returned. */
+  skips(offset: number): boolean {
+    return this.#from <= offset && offset < (this.#piece[this.#at]?.offset ?? this.#end);
+  }
+
   take(): void {
+    this.#from = (this.#piece[this.#at]?.offset ?? this.#end) + 1;
     this.#at += 1;
   }
 

@@ -325,24 +325,18 @@ export class KafkaTopic implements MoveSide {
   }
 }
 
-/** What is copied from a topic of Kafka: each record without the header that a move has added. */
+/** A topic of Kafka that is copied here. */
 export class KafkaSource extends KafkaTopic {
   /** For a topic that came from here: the offset after the record that had the last offset below `highWater` here. */
   async placeBehind(partition: number, highWater: number): Promise<number | null> {
     let place: number | null = null;
-    for await (const records of super.scan(partition, 0, (await this.ends())[partition] ?? 0)) {
+    for await (const records of this.scan(partition, 0, (await this.ends())[partition] ?? 0)) {
       for (const { offset, origin } of records) {
         if (origin !== null && origin >= highWater) return place;
         if (origin !== null) place = offset + 1;
       }
     }
     return place;
-  }
-
-  override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
-    for await (const records of super.scan(partition, from, end)) {
-      yield records.map((placed) => ({ ...placed, origin: null }));
-    }
   }
 }
 

@@ -21,6 +21,8 @@ export class LogTopic implements MoveSide {
   readonly settings: MoveSide['settings'];
   readonly #log: EventLog;
   readonly #topic: TopicLog;
+  /** The partitions in which a scan has passed an accepted loss. */
+  readonly #damaged = new Set<number>();
 
   constructor(log: EventLog, topic: TopicLog) {
     this.#log = log;
@@ -49,9 +51,16 @@ export class LogTopic implements MoveSide {
       );
       if (problems.length > 0 && isAccepted !== true)
         throw new Error(`${this.name} cannot be read whole: ${problems.join('; ')}`);
+      if (problems.length > 0) this.#damaged.add(partition);
       yield events.flatMap((one) => (one !== null && one.offset < end ? one : []));
       at = next;
     }
+  }
+
+  /** Retention, a restore and damage leave gaps too. */
+  mayHaveErased(partition: number, offset: number): boolean {
+    const { start, jumps } = this.#topic.partition(partition);
+    return offset >= start && jumps.count(offset, offset + 1) === 1 && !this.#damaged.has(partition);
   }
 
   async hasOpenTransaction(): Promise<boolean> {

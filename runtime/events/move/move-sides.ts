@@ -21,6 +21,8 @@ export interface MoveSide {
   hasOpenTransaction(): Promise<boolean>;
   /** Pieces in the order of the offsets, from the first record at or after `from`, up to `end`. */
   scan(partition: number, from: number, end: number): AsyncIterable<readonly RecordAtOffset[]>;
+  /** For an offset at which a scan found no record: whether an erase explains that. Absent: this side never erases. */
+  mayHaveErased?(partition: number, offset: number): boolean;
   groups(): Promise<readonly MovedGroup[]>;
   hasMembers(group: string): Promise<boolean>;
 }

@@ -44,6 +44,8 @@ export interface MoveReport {
   readonly checksum: string;
   /** Not in the copy: its topic is set to delete them. */
   readonly deletedThere: number;
+  /** Not in the copy: an erase has removed them there. Absent if there are none. */
+  readonly erasedThere?: number;
   /** How many offsets arrived in the meantime and are not copied yet. */
   readonly behind: number;
   readonly groups: readonly GroupOutcome[];
@@ -117,6 +119,7 @@ export class TopicCopy {
       outcomes.push({ group, problem: await target.setOffsets({ group, positions }) });
     }
     const partitions = this.#partitions;
+    const erasedThere = sum(partitions.map((one) => one.erasedThere));
     return {
       type: 'report',
       from: source.name,
@@ -126,6 +129,7 @@ export class TopicCopy {
       events: sum(partitions.map(({ events }) => events)),
       checksum: partitions.reduce((hash, { checksum }) => hash.update(checksum), createHash('sha256')).digest('hex'),
       deletedThere: sum(partitions.map(({ deletedThere }) => deletedThere)),
+      ...(erasedThere > 0 && { erasedThere }),
       behind: await this.behind(),
       groups: outcomes,
       ...(source.settings.keepHandledMs != null && { keepHandledMs: source.settings.keepHandledMs }),

@@ -18,6 +18,8 @@ interface MoveFlags extends AskFlags {
   readonly partitions?: number;
 }
 
+const ERASED_ON_KAFKA =
+  'if you erased keys on Kafka, their state stays deleted, but other records that Kafka kept of them are now on this disk: erase again to remove those';
 const KEEPS_HANDLED =
   'keepHandledMs, which jobs have by default, does not apply on Kafka: remove it if you have set it. To delete old events, set retention.ms on the cluster';
 
@@ -89,12 +91,13 @@ function allLines(
     const moved = groups.flatMap(({ group, problem }) => (problem === null ? group : []));
     return [topic, String(events), String(copied), moved.join(', ') || '-'];
   });
-  const notes = topics.flatMap(({ topic, groups, deletedThere, isConfigured, keepHandledMs }) => [
+  const notes = topics.flatMap(({ topic, groups, deletedThere, erasedThere, isConfigured, keepHandledMs }) => [
     ...(keepHandledMs === undefined ? [] : [`${topic}: ${KEEPS_HANDLED}`]),
     ...groups.flatMap(({ group, problem }) =>
       problem === null ? [] : `${topic}: group ${group} has not moved: ${problem}`,
     ),
     ...(deletedThere === 0 ? [] : [`${topic}: the settings of the copy have deleted ${deletedThere} events`]),
+    ...(erasedThere === undefined ? [] : [`${topic}: ${erasedLine(erasedThere)}`]),
     ...(isConfigured
       ? []
       : [`${topic} is not in the configuration: give its clients the new address, or add it to topics`]),
@@ -103,6 +106,7 @@ function allLines(
   else if (schemasHere > 0)
     notes.push(`${schemasHere} versions of schemas stay in the ensemble's registry, and still apply`);
   if (direction === 'to') notes.push(...topics.filter(({ topic }) => read.includes(topic)).map(roomLine));
+  else notes.push(ERASED_ON_KAFKA);
   const value = JSON.stringify(direction === 'to' ? kafkaPropagator(address) : 'log');
   const names = keys.map((key) => (key === 'propagator' ? '"propagator"' : key)).join(', ') || '"propagator"';
   return [
@@ -111,6 +115,10 @@ function allLines(
     'the old side is paused and refuses new events; events move --abort returns to it',
     `last step: in ${origin}, set ${names} to ${value}, and restart`,
   ];
+}
+
+function erasedLine(count: number): string {
+  return `${count} events were not copied back, because an erase has removed them here`;
 }
 
 function roomLine({ topic, partitions }: { readonly topic: string; readonly partitions: number }): string {
@@ -139,6 +147,7 @@ function reportLines(report: FinishedMove): string[] {
     ...(deletedThere === 0
       ? []
       : [`${deletedThere} events are missing there, because the settings of that topic delete them`]),
+    ...(report.erasedThere === undefined ? [] : [erasedLine(report.erasedThere), ERASED_ON_KAFKA]),
     ...groups.map(({ group, problem }) => {
       return problem === null ? `group ${group} continues there` : `group ${group} is unchanged there: ${problem}`;
     }),
