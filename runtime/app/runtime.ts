@@ -434,7 +434,7 @@ export class Runtime extends Operations {
   async status(): Promise<RuntimeStatus> {
     const processes = await this.processes();
     if (processes.length > 0) await this.#catalog?.dropForgotten();
-    const leftBehind = [...(this.#catalog?.leftBehind ?? []), ...((await this.#catalog?.unread?.findings()) ?? [])];
+    const leftBehind = (await this.#catalog?.findings()) ?? [];
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
     const disk = this.#openLog?.upkeep.disk?.status ?? this.#storeDisk?.();

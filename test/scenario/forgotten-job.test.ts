@@ -66,4 +66,37 @@ t('a topic that a consumer group reads is not reported', async () => {
   await assertQuiet();
 });
 
+t('on Kafka, starts that another process writes are reported, until a group reads them', async () => {
+  const own = { clientPort: 0, replicas: 1, inMemory: true };
+  const ensemble = { ...own, kafkaPort: 0, kafkaInitialRebalanceDelayMs: 0 };
+  const broker = await start({ config: { ensemble }, log: () => {} });
+  const brokers = `127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`;
+  const propagator = { use: 'kafka', options: { brokers, partitions: 1 } };
+  const shared = { propagator, ensemble: { connect: `127.0.0.1:${broker.clientPorts[0]}/app` } };
+  const web = await start({ config: { ensemble: own, propagator, topics: { old: {} } }, log: () => {} });
+  const untilFound = (count: number) =>
+    eventually(async () => ((await app.status()).leftBehind ?? []).length === count, {
+      withinMs: 60_000,
+      everyMs: 200,
+    });
+  try {
+    await deploy([old, kept], shared);
+    await runsOf(app, old).result((await runsOf(app, old).start()).key);
+    await deploy([kept], shared);
+    await app.forget('old');
+    await assertQuiet();
+    for (const _ of [1, 2]) await runsOf(web, old).start();
+    await untilFound(1);
+    assert.is(lines.length, 1);
+
+    await deploy([kept], shared);
+    await untilLogged();
+    assert.match(formatStatus(await app.status()), /nothing reads topic old.* up to 2 events since pipeline old/);
+    await (await broker.eventLog()).seek('old', 'audit', 'end');
+    await untilFound(0);
+  } finally {
+    for (const runtime of [app, web, broker]) await runtime.close();
+  }
+});
+
 t.run();

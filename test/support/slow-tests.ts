@@ -25,6 +25,7 @@ export const SLOW: readonly string[] = [
   'scenario/limiters',
   'scenario/guest-checks',
   'scenario/join-runtime',
+  'scenario/forgotten-job',
   'scenario/kafka-clients',
   'scenario/kafka-observables',
   'scenario/kafka-port-topics',

@@ -59,14 +59,14 @@ export function sharedGroup({ after: { name, storedName, topic }, wanted }: Cata
   };
 }
 
-/** For events that have arrived after `events forget`. */
-export function unreadTopic(found: { pipeline: string; topic: string; count: number }): Mismatch {
-  const { pipeline, topic, count } = found;
+/** For events that have arrived after `events forget`. On Kafka, the count includes the markers of transactions. */
+export function unreadTopic(found: { pipeline: string; topic: string; count: number; isOnKafka: boolean }): Mismatch {
+  const { pipeline, topic, count, isOnKafka } = found;
   return {
     code: 'left-behind',
     pipeline,
     key: 'pipelines',
-    problem: `nothing reads topic ${topic}, which has received ${count} ${count === 1 ? 'event' : 'events'} since pipeline ${pipeline} was forgotten`,
+    problem: `nothing reads topic ${topic}, which has received ${isOnKafka ? 'up to ' : ''}${count} ${count === 1 ? 'event' : 'events'} since pipeline ${pipeline} was forgotten`,
     fix: 'Stop their sender, and delete the topic or declare it in "topics". If you add the pipeline again, it also repeats the older events',
   };
 }

@@ -17,6 +17,8 @@ export interface ForgottenReplier {
   readonly atMs: number;
   /** Its topics in the event log. Events after these ends may have no reader. */
   readonly read?: readonly TopicEnds[];
+  /** The same for its topics on Kafka. */
+  readonly readOnKafka?: readonly TopicEnds[];
 }
 
 export interface TopicEnds {

@@ -46,6 +46,7 @@ import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
+import { UnreadOnKafka } from './unread-on-kafka.ts';
 import { UnreadTopics } from './unread-topics.ts';
 
 /** How long a start or a reload waits for Kafka to say what one pipeline has left. */
@@ -79,6 +80,7 @@ export class PipelineCatalog implements CatalogAccess {
   readonly unread: UnreadTopics | null;
   readonly #options: CatalogOptions & { readonly seams: Seams };
   readonly #znodes: EventZnodes;
+  readonly #unreadOnKafka: UnreadOnKafka;
   #config: Config;
 
   constructor(options: CatalogOptions) {
@@ -86,11 +88,19 @@ export class PipelineCatalog implements CatalogAccess {
     this.#options = { ...options, seams };
     this.#config = options.config;
     this.#znodes = new EventZnodes(options.znodes, seams, options.signal);
-    const { eventLog } = options;
+    const { eventLog, signal } = options;
     const isConfigured = (topic: string): boolean => topicsOf(this.#config).has(topic);
     this.unread =
       eventLog &&
       new UnreadTopics({ znodes: this.#znodes, eventLog, isConfigured, warn: (text) => seams.log.warn(text) });
+    const usesKafka = (): boolean => stepsOnKafka(this.#config).length > 0;
+    const topics = () => this.#topics(this.#config, signal);
+    this.#unreadOnKafka = new UnreadOnKafka({ znodes: this.#znodes, usesKafka, topics, isConfigured, seams, signal });
+  }
+
+  /** For the status: `leftBehind`, and the topics of forgotten pipelines that still get events. */
+  async findings(): Promise<readonly Mismatch[]> {
+    return [...this.leftBehind, ...((await this.unread?.findings()) ?? []), ...this.#unreadOnKafka.findings()];
   }
 
   async withStoredNames(config: Config, origin: string): Promise<Config> {
@@ -122,6 +132,7 @@ export class PipelineCatalog implements CatalogAccess {
 
   /** A warning is no reason to fail a start. */
   async #watchUnread(): Promise<void> {
+    this.#unreadOnKafka.watch();
     await this.unread
       ?.load()
       .catch((error) => this.#options.seams.log.warn(`cannot read ${FORGOTTEN_PATH}: ${messageOf(error)}`));
@@ -208,7 +219,7 @@ export class PipelineCatalog implements CatalogAccess {
       ))
     )
       throw new Error('another process has changed the catalog of pipelines: try again');
-    await this.#recordForgotten(chosen);
+    await this.#recordForgotten(chosen, topics);
     const { removePipelineStores } = await import('../../events/pipeline/base/state/store-folders.ts');
     const stores = storeDirectoryOf(this.#options.config.ensemble);
     const kept = new Set(topicsOf(withStoredNames(this.#config, configuredIn(changes))).keys());
@@ -225,14 +236,18 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   /** Ends the tasks that wait for these pipelines' replies, and records where their topics end. */
-  async #recordForgotten(chosen: readonly CatalogChange[]): Promise<void> {
+  async #recordForgotten(chosen: readonly CatalogChange[], topics: StoredTopics): Promise<void> {
     const atMs = Math.floor(this.#options.seams.clock.now());
     const added: ForgottenReplier[] = [];
     for (const { after, wanted } of chosen) {
       const { storedName: pipeline, topic: own, earlier } = after;
       if (wanted === null) {
         const ends = earlier.map(({ topic, propagator }) => (propagator === 'log' && this.unread?.endsOf(topic)) || []);
-        added.push({ pipeline, atMs, read: (await Promise.all(ends)).flat() });
+        const read = (await Promise.all(ends)).flat();
+        const onKafka = earlier.filter(({ propagator }) => propagator === 'kafka');
+        const ranges = await Promise.all(onKafka.map(({ topic }) => topics.rangeOnKafka(topic)));
+        const readOnKafka = ranges.flatMap((range) => range ?? []).map(({ starts: _, ...rest }) => rest);
+        added.push({ pipeline, atMs, read, ...(readOnKafka.length > 0 && { readOnKafka }) });
       } else added.push(...earlier.flatMap(({ topic }) => (topic === own ? [] : { pipeline, topic, atMs })));
     }
     for (let isDone = added.length === 0; !isDone; ) {
@@ -279,12 +294,7 @@ export class PipelineCatalog implements CatalogAccess {
 
   async #topics(config: Config, signal: AbortSignal): Promise<StoredTopics> {
     const { StoredTopics } = await import('./stored-topics.ts');
-    const steps = [config, this.#config].flatMap(({ propagator, topics = {}, pipelines }) => [
-      ...pipelines,
-      ...Object.entries(topics).map(([topic, { propagator }]) => ({ topic, propagator })),
-      { topic: '', propagator },
-    ]);
-    const onKafka = steps.filter(({ propagator }) => propagator?.use === 'kafka');
+    const onKafka = [config, this.#config].flatMap(stepsOnKafka);
     const kafkaFor = (name: string) => (onKafka.find(({ topic }) => topic === name) ?? onKafka[0])?.propagator ?? null;
     return new StoredTopics({ ...this.#options, signal, kafkaFor });
   }
@@ -339,6 +349,11 @@ export class PipelineCatalog implements CatalogAccess {
       isDone = await writeCatalog(this.#znodes, catalog, [{ before, after: { ...before, place, earlier } }]);
     }
   }
+}
+
+function stepsOnKafka({ propagator, topics = {}, pipelines }: Config) {
+  const declared = Object.entries(topics).map(([topic, { propagator }]) => ({ topic, propagator }));
+  return [...pipelines, ...declared, { topic: '', propagator }].filter((one) => one.propagator?.use === 'kafka');
 }
 
 function configuredIn(changes: readonly CatalogChange[]): ReadonlyMap<string, CatalogEntry> {

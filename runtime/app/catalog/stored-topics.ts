@@ -4,9 +4,11 @@
  * Kafka is reached only with options from a configuration. The catalog has none, because a znode must not decide where a password goes.
  */
 
+import type { Admin } from '@platformatic/kafka';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { TopicPlace } from '../../../core/events/plan/catalog.ts';
+import type { TopicEnds } from '../../../core/events/task-requests/forgotten.ts';
 import { groupPath, groupRootPath } from '../../../core/events/topics/names.ts';
 import type { FollowedPiece } from '../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../core/hooks/steps.ts';
@@ -20,6 +22,10 @@ import { followTopic } from '../../events/topics/consume/topic-follow.ts';
 import { scanTopic } from '../../events/topics/consume/topic-scan.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
 import { BROKERS_PATH, brokerGroupsPath, openBrokerGroups } from '../../events/topics/groups/broker-member.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
+
+const EARLIEST = -2n;
+const LATEST = -1n;
 
 export interface StoredTopic {
   readonly partitions: number;
@@ -92,8 +98,48 @@ export class StoredTopics {
     });
   }
 
-  async #onKafka<Result>(name: string, step: StepConfig, act: (topic: StoredTopic) => Promise<Result>) {
-    const { directory, seams, signal } = this.#options;
+  /** Where a topic on Kafka begins and ends. @returns null if it does not exist, or if no propagator leads there */
+  rangeOnKafka(name: string): Promise<(TopicEnds & { readonly starts: readonly number[] }) | null> {
+    return this.#askKafka(name, async (admin) => {
+      if (!(await admin.listTopics()).includes(name)) return null;
+      const { id: topicId = '', partitions = [] } = (await admin.metadata({ topics: [name] })).topics.get(name) ?? {};
+      const offsetsAt = async (timestamp: bigint): Promise<number[]> => {
+        const asked = partitions.map((_, partitionIndex) => ({ partitionIndex, timestamp }));
+        const found = (await admin.listOffsets({ topics: [{ name, partitions: asked }] })).flatMap(
+          (one) => one.partitions,
+        );
+        return found.sort((a, b) => a.partitionIndex - b.partitionIndex).map(({ offset }) => Number(offset));
+      };
+      return { topic: name, topicId, starts: await offsetsAt(EARLIEST), ends: await offsetsAt(LATEST) };
+    });
+  }
+
+  /** Whether a group that the user may see has offsets in this topic. */
+  async hasGroupOnKafka(name: string): Promise<boolean> {
+    const found = await this.#askKafka(name, async (admin) => {
+      const groups = [...(await admin.listGroups()).keys()];
+      return groups.length === 0 ? [] : await admin.listConsumerGroupOffsets({ groups });
+    });
+    const topics = (found ?? []).flatMap((group) => group.topics).filter((topic) => topic.name === name);
+    return topics.some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset >= 0n));
+  }
+
+  async #askKafka<Result>(topic: string, ask: (admin: Admin) => Promise<Result>): Promise<Result | null> {
+    const { kafkaFor, signal } = this.#options;
+    signal.throwIfAborted();
+    const step = kafkaFor(topic);
+    if (step === null) return null;
+    const { admin } = await this.#connect(step);
+    try {
+      signal.throwIfAborted();
+      return await raceAbort(ask(admin), signal);
+    } finally {
+      await admin.close();
+    }
+  }
+
+  async #connect(step: StepConfig) {
+    const { directory, seams } = this.#options;
     const loader = mainThreadLoader(directory, seams);
     await loader.loadStep(loader.hooks.propagator, 'kafka');
     const recipe = loader.hooks.propagator.recipeOf('kafka');
@@ -101,7 +147,12 @@ export class StoredTopics {
     const checked = await checkOptions(recipe, step.options, { origin: 'configuration', key: 'propagator.options' });
     const options = { ...(checked as ConstructorParameters<typeof KafkaClients>[0]), create: false };
     const { KafkaClients } = await (await import('../../events/move/kafka-topic.ts')).loadKafkaClient();
-    const admin = new KafkaClients(options, directory).admin();
+    return { recipe, options, admin: new KafkaClients(options, directory).admin() };
+  }
+
+  async #onKafka<Result>(name: string, step: StepConfig, act: (topic: StoredTopic) => Promise<Result>) {
+    const { directory, seams, signal } = this.#options;
+    const { recipe, options, admin } = await this.#connect(step);
     let propagator: Propagator | undefined;
     try {
       if (!(await admin.listTopics()).includes(name)) return null;

@@ -73,7 +73,7 @@ export class UnreadTopics {
     this.#isCheckQueued = false;
     for (const [topic, watched] of this.#watched) {
       const count = await this.#countUnread(watched);
-      const mismatch = unreadTopic({ ...watched, count });
+      const mismatch = unreadTopic({ ...watched, count, isOnKafka: false });
       if (count > 0 && !this.#found.has(topic)) this.#options.warn(textOfMismatch(mismatch));
       if (count > 0) this.#found.set(topic, mismatch);
       else this.#found.delete(topic);
