@@ -588,6 +588,8 @@ export interface ExternalTopic {
   layout?(): Promise<{ readonly topicId: string; readonly partitions: number }>;
   /** Adds partitions, up to this number. If absent, `events grow` refuses. */
   grow?(partitions: number): Promise<void>;
+  /** @internal Whether the broker shows this user another topic. Creates nothing, and waits while the broker is unavailable. */
+  hasTopic?(name: string, signal: AbortSignal): Promise<boolean>;
   /** Joins a consumer group. The member closes with the propagator. */
   join(
     group: string,

@@ -123,6 +123,18 @@ export class KafkaCluster {
     return { cluster: metadata.id, topicId: found.id, partitions: found.partitions };
   }
 
+  /** False also for a topic that the user may not see. */
+  async hasTopic(name: string): Promise<boolean> {
+    try {
+      return (await this.#client.metadata({ topics: [name], forceUpdate: true })).topics.has(name);
+    } catch (error) {
+      const code = kafkaCode(error);
+      if (isUnknownTopic(error) || code === 'TOPIC_AUTHORIZATION_FAILED' || code === 'INVALID_TOPIC_EXCEPTION')
+        return false;
+      throw error;
+    }
+  }
+
   async createTopic({ partitions, replicas, settings }: Pick<KafkaOptions, 'partitions' | 'replicas' | 'settings'>) {
     const configs = Object.entries(settings).map(([name, value]) => ({ name, value }));
     await this.#client
@@ -287,6 +299,11 @@ const TRANSACTION = 1;
 /** The cause of a wait in which nothing has failed. */
 export function silence(waitedMs: number): string {
   return `no response for ${Math.round(waitedMs / 1000)} s`;
+}
+
+/** The client replaces Kafka's error by one of its own. */
+export function isUnknownTopic(error: unknown): boolean {
+  return isError(error) && error.message.startsWith('Unknown topic');
 }
 
 function isRefusal(code: string | null): code is string {

@@ -5,7 +5,6 @@ import {
   type CloudEvent,
   type ExternalMember,
   type ExternalTopic,
-  isError,
   type Propagator,
   type ScannedEvents,
   type ScanStart,
@@ -15,7 +14,7 @@ import {
   type TopicCursor,
   type TransactionPart,
 } from 'threadkeeper/plugin';
-import { KafkaCluster, type TopicLayout } from './cluster.ts';
+import { isUnknownTopic, KafkaCluster, type TopicLayout } from './cluster.ts';
 import { openCursor, scanFrom } from './cursor.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
@@ -76,6 +75,10 @@ class KafkaTopic implements Propagator {
       return { topicId, partitions: this.partitionCount() ?? 1 };
     },
     grow: (partitions) => this.#cluster.addPartitions(partitions),
+    hasTopic: async (name, signal) => {
+      const cluster = this.#cluster;
+      return await cluster.withRetries('the topic', () => cluster.hasTopic(name), { signal });
+    },
     // A program may take any number of events before it settles one.
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
@@ -209,9 +212,4 @@ class KafkaTopic implements Propagator {
     await cluster.createTopic(this.#options);
     return await cluster.layout();
   }
-}
-
-/** The client replaces Kafka's error by one of its own. */
-function isUnknownTopic(error: unknown): boolean {
-  return isError(error) && error.message.startsWith('Unknown topic');
 }

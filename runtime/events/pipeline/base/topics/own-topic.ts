@@ -2,7 +2,7 @@
  * A topic that a pipeline needs for itself, and creates when it first does: for dead letters, or for state and waiting events.
  *
  * Most pipelines never need one, and on a Kafka cluster each topic costs. A znode records that it exists, before anything is
- * written to it. So a start, or another process, opens it without creating it.
+ * written to it. So a start, or another process, opens it without creating it. A new ensemble has no such znode, and asks the broker.
  */
 
 import { OWN_TOPICS_PATH } from '../../../../../core/events/topics/names.ts';
@@ -15,6 +15,8 @@ interface OwnTopicOptions {
   readonly name: string;
   /** Opens the topic with the pipeline's propagator, unless it is already open. */
   readonly open: () => Promise<Topic>;
+  /** Whether an external broker has the topic. Creates nothing. */
+  readonly isOnBroker: () => Promise<boolean>;
   readonly znodes: Znodes;
   readonly seams: Seams;
   readonly signal: AbortSignal;
@@ -30,8 +32,8 @@ export class OwnTopic {
   current: Topic | null = null;
   readonly #options: OwnTopicOptions;
   #opening: Promise<Topic> | null = null;
-  /** An external topic that `open` has opened, until it is known to be empty. */
-  #unread: Topic | null = null;
+  #looking: Promise<boolean> | null = null;
+  #isOpenOnBroker = false;
 
   constructor(options: OwnTopicOptions) {
     this.name = options.name;
@@ -47,11 +49,24 @@ export class OwnTopic {
     return (await this.#exists(ownTopicPath(this.name))) || (await this.#hasRecords()) ? await this.create() : null;
   }
 
-  /** A new ensemble has no znode for what is on Kafka. One look is enough, because later writers create the znode. */
-  async #hasRecords(): Promise<boolean> {
-    for await (const events of this.#unread?.propagator.scan(this.#options.signal) ?? [])
-      if (events.length > 0) return true;
-    this.#unread = null;
+  /** Whether it has records but no znode, because another ensemble has written them. */
+  async isInherited(): Promise<boolean> {
+    return !(await this.#exists(ownTopicPath(this.name))) && (await this.#hasRecords());
+  }
+
+  /** One look is enough, because later writers create the znode. */
+  #hasRecords(): Promise<boolean> {
+    this.#looking ??= this.#look().catch((error: unknown) => {
+      this.#looking = null;
+      throw error;
+    });
+    return this.#looking;
+  }
+
+  async #look(): Promise<boolean> {
+    const { isOnBroker, open, signal } = this.#options;
+    if (!this.#isOpenOnBroker && !(await isOnBroker())) return false;
+    for await (const events of (await open()).propagator.scan(signal)) if (events.length > 0) return true;
     return false;
   }
 
@@ -61,7 +76,7 @@ export class OwnTopic {
    */
   async open(): Promise<void> {
     const topic = await this.#options.open();
-    if (topic.propagator.external !== undefined) this.#unread = topic;
+    this.#isOpenOnBroker = topic.propagator.external !== undefined;
   }
 
   /** @throws any error from the propagator, for example if the cluster forbids creating topics */

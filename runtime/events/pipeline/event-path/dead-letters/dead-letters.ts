@@ -153,6 +153,12 @@ export class DeadLetters {
     return place !== null && 'current' in place ? await place.find() : place;
   }
 
+  /** See `OwnTopic.isInherited`. */
+  async isInherited(): Promise<boolean> {
+    const place = this.#place;
+    return place !== null && 'current' in place && (await place.isInherited());
+  }
+
   /** Puts dead letters of earlier runs in front of those in memory. */
   recall(earlier: readonly DeadLetter[]): void {
     const known = new Set(this.#letters.map(identityOf));

@@ -61,9 +61,7 @@ export class Maintenance {
     await this.#startAndFinishErase(() => {
       for (const pipeline of this.#running.all()) pipeline.start();
     });
-    // Processes that share a pipeline read them from their topic.
-    if (this.#running.services.sharing === null)
-      this.#recalling = Promise.all(this.#running.all().map((one) => this.#recall(one)));
+    this.#recalling = Promise.all(this.#running.all().map((one) => this.#recall(one)));
   }
 
   async reload(options: ReloadOptions): Promise<ReloadOutcome> {
@@ -124,6 +122,8 @@ export class Maintenance {
   async #recall({ name, letters }: Pipeline): Promise<void> {
     try {
       const isOwn = letters.place !== letters.topic;
+      // Processes that share a pipeline read them from their topic. A new ensemble needs this read to copy the group's offsets from Kafka.
+      if (this.#running.services.sharing !== null && !(await letters.isInherited())) return;
       const topic = await letters.find();
       // Reading creates a group, which an empty topic does not need.
       if (topic === null || (!isOwn && !(await hasEvents(topic)))) return;

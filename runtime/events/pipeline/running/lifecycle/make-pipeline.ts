@@ -153,9 +153,18 @@ export function lettersTopicOf(checked: CheckedPipeline, services: PipelineServi
 function ownTopic(
   checked: CheckedPipeline,
   { name, purpose }: { readonly name: string; readonly purpose: 'letters' | 'state' },
-  { openTopic, znodes, seams, closing }: PipelineServices,
+  { openTopic, topics, znodes, seams, closing }: PipelineServices,
 ): OwnTopic {
-  return new OwnTopic({ name, open: () => openTopic(checked, name, purpose), znodes, seams, signal: closing });
+  const isOnBroker = async (): Promise<boolean> =>
+    (await topics.get(checked.config.topic)?.propagator.external?.hasTopic?.(name, closing)) === true;
+  return new OwnTopic({
+    name,
+    open: () => openTopic(checked, name, purpose),
+    isOnBroker,
+    znodes,
+    seams,
+    signal: closing,
+  });
 }
 
 /** Joins the pipeline's consumer group; null if the pipeline does not read its topic. */
