@@ -28,7 +28,9 @@ const CALLERS_MAX = 100;
 const STARTS_MAX = 100;
 /** How many events can wait for the key's next run. They must fit into one commit. */
 const NEXT_EVENTS_MAX = 20;
-const OTHER_DATA = 'the key already has a run with other data';
+const HAS_RUN = 'the key already has a run';
+const OTHER_DATA = `${HAS_RUN} with other data`;
+const DROPPED = "is dropped, and the key's result is that run's. If each start must run, give each its own key";
 const UNDONE = 'its caller has undone the result of this run: to run it again, give its workflow restart: true';
 const OWN_KEY = 'the run waits for itself: give its call another partitionkey';
 
@@ -144,7 +146,7 @@ function setNext(turn: Turn, next: NewStart, caller: string | null): void {
 function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string | null): void {
   if (caller !== null && !hasSameData(next, event)) return refuse(turn, event, caller, OTHER_DATA);
   remember(turn.run, event, next.number);
-  if (caller === null) refuse(turn, event, null, 'the key already has a run');
+  if (caller === null) refuse(turn, event, null, hasSameData(next, event) ? HAS_RUN : OTHER_DATA);
   else setNext(turn, next, caller);
 }
 
@@ -156,12 +158,12 @@ function join(
 ): void {
   const { run } = turn;
   const isRetry = event.workflowcall === 'retry';
-  if (!isSame && (run.isVersioned || isRetry)) return refuse(turn, event, caller, OTHER_DATA);
+  if (!isSame && (run.isVersioned || isRetry || caller === null)) return refuse(turn, event, caller, OTHER_DATA);
   if (event.workflowundone && run.head.status === 'done' && event.workflowstep !== run.start?.event.workflowstep)
     return refuse(turn, event, caller, UNDONE);
   if (caller === null) {
     const isResent = event.id === run.start?.event.id && event.source === run.start.event.source;
-    return isResent ? undefined : refuse(turn, event, null, 'the key already has a run');
+    return isResent ? undefined : refuse(turn, event, null, HAS_RUN);
   }
   if (!isSame && event.data !== undefined)
     turn.cached.services.warn(
@@ -188,10 +190,11 @@ function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boole
   return isDeepStrictEqual(copyOf(data), start?.event.data);
 }
 
-function refuse({ replies, cached }: Turn, { type }: CloudEvent, caller: string | null, why: string): void {
+function refuse({ replies, cached }: Turn, { type, id }: CloudEvent, caller: string | null, why: string): void {
   const text = `event ${JSON.stringify(type)} starts nothing: ${why}`;
-  if (caller === null) cached.services.warn('repeat', text);
-  else replies.push({ to: caller, error: new RequestError('failed', text) });
+  if (caller !== null) return void replies.push({ to: caller, error: new RequestError('failed', text) });
+  // Each cause is a kind of its own, so that harmless repeats cannot hide lost data.
+  cached.services.warn(why, why === OTHER_DATA ? `${text}. The data of ${JSON.stringify(id)} ${DROPPED}` : text);
 }
 
 function addCaller({ run, replies }: Turn, callers: string[], caller: string | null): void {

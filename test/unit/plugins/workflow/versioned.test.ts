@@ -675,4 +675,17 @@ t("a test's own context compiles, in both its earlier forms", async () => {
   assert.equal([await definition.run(event, derived), await definition.run(event, { ...whole, now: () => 2 })], [1, 2]);
 });
 
+for (const settings of [{}, OLD, { restart: true }])
+  t(
+    `a start whose data is dropped is logged, also right after a plain repeat, with [${Object.keys(settings)}]`,
+    async () => {
+      await open(({ waitFor }) => waitFor('go'), settings);
+      await send('start', 1);
+      await send('start', 1);
+      assert.not.match(log(), /dropped/);
+      await send('start', 2, { id: 'third' });
+      assert.match(log(), /run "k": .*other data. The data of "third" is dropped/);
+    },
+  );
+
 t.run();
