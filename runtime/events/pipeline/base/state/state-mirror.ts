@@ -40,6 +40,7 @@ import type { ScannedChunk } from '../../../shared/scanned-chunk.ts';
 import { type Seams, systemTimer } from '../../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { Topics } from '../topics/topics.ts';
+import { ClockGap } from './clock-gap.ts';
 import type { StateTopic } from './state-topic.ts';
 
 const MIB = 1024 * 1024;
@@ -95,6 +96,7 @@ export class StateMirror {
   /** Null unless the store is being loaded. */
   loading: { readonly sinceMs: number; readonly reason: string | null; share: number } | null = null;
   isOnDisk = false;
+  readonly clockGap = new ClockGap();
   readonly #options: MirrorOptions;
   readonly #listener: MirrorListener;
   readonly #closing = sharedAbort();
@@ -295,6 +297,9 @@ export class StateMirror {
     const { reason, sinceMs } = this.loading ?? { reason: null, sinceMs: 0 };
     const { log, clock } = this.#options.seams;
     if (reason !== null) log.warn(`its store of keys is rebuilt, after ${Math.round(clock.elapsedMs() - sinceMs)} ms`);
+    const homes = this.#options.isShared ? null : Object.keys(this.counts.partitions).map(Number);
+    const gap = this.clockGap.onLoaded(clock.now(), homes);
+    if (gap !== null) log.warn(gap);
     this.#status = 'ready';
     this.loading = null;
     this.#listener.onLoaded();
@@ -418,6 +423,7 @@ export class StateMirror {
   #take({ events, losses = '' }: ScannedChunk, { purpose, from }: TopicRead): void {
     if (purpose === 'load') this.#move({ losses });
     for (const { offset, event } of events) {
+      if (purpose === 'load') this.clockGap.lastTime = event.time;
       if (event.id === this.#position.unreadId) this.#move({ unreadId: null });
       const isNew = offset >= from.next && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
       const record = isNew ? readStoreEvent(event) : null;

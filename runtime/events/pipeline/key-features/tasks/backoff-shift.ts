@@ -15,8 +15,8 @@ const PAGE = 256;
 interface Sweep {
   readonly home: number;
   readonly byMs: number;
-  /** The last time that the old clock showed. Backoffs that end before it were set by the new one. */
-  readonly afterMs: number;
+  /** The last time that the old clock showed. Backoffs that end before it were set by the new one. Null after downtime. */
+  readonly afterMs: number | null;
   from: string;
 }
 
@@ -32,6 +32,14 @@ export class BackoffShift {
     this.#intake = intake;
     this.#records = records;
     this.#onChange = onChange;
+  }
+
+  /** Call it when partitions have been loaded. */
+  followDowntime(homes: readonly number[]): void {
+    for (const home of homes) {
+      const byMs = this.#intake.store.mirror.clockGap.take('tasks', home);
+      if (byMs > 0) this.#sweeps.push({ home, byMs, afterMs: null, from: '' });
+    }
   }
 
   follow(now: Instant): void {
@@ -57,11 +65,14 @@ export class BackoffShift {
   }
 
   #move(task: StoredTask, { byMs, afterMs }: Sweep): void {
+    const load = this.#intake.loadOf(task.home);
+    const isOfNewClock = afterMs === null ? task.load === load.id : task.dueMs < afterMs;
     // A write would hide that a leftover task may have run.
-    if (task.request || task.isAborted || task.dueMs < afterMs || isLeftover(task, this.#intake.loadOf(task.home)))
-      return;
+    if (task.request || task.isAborted || isOfNewClock || isLeftover(task, load)) return;
+    // By the old clock, it may have come due and begun.
+    const progress = { dueMs: Math.max(1, task.dueMs - byMs), ...(afterMs === null && { isUncertain: true }) };
     const add: TaskWrite['add'] = (stored, draft) => {
-      if (stored.dueMs === task.dueMs) this.#records.update(stored, { dueMs: Math.max(1, task.dueMs - byMs) }, draft);
+      if (stored.dueMs === task.dueMs) this.#records.update(stored, progress, draft);
     };
     this.#writes += 1;
     this.#records.write(task, { count: 1, isRetried: true, add }, () => {

@@ -318,6 +318,7 @@ export class Tasks implements LeavingTasks {
     const homes = Object.keys(intake.store.mirror.counts.partitions).map(Number).filter(this.#isOwn);
     this.queue.reset(homes.filter(this.#mayStartIn));
     for (const home of homes) intake.loadOf(home);
+    this.#backoffs.followDowntime(homes);
     for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
     if (intake.guard?.isActive) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
     this.#loads = intake.loads;

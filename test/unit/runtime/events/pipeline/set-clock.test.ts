@@ -2,6 +2,7 @@
 
 import { defineHandler } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from '../../../../../runtime/app/testing.ts';
+import { PathRig } from '../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('runtime/pipeline/a clock that is set');
@@ -19,6 +20,7 @@ let topology: TestTopology | null = null;
 t.after.each(async () => {
   await topology?.close();
   topology = null;
+  await PathRig.closeAll();
 });
 
 async function start(...pipelines: readonly unknown[]): Promise<TestTopology> {
@@ -144,5 +146,32 @@ t('the last window of an idle partition closes even if the clock was set back', 
     [counted],
   );
 });
+
+for (const kind of ['event', 'task'])
+  for (const byMs of [0, HOUR_MS])
+    t(
+      `with the clock set back by ${byMs} ms during downtime, each backoff of one ${kind} keeps its length`,
+      async () => {
+        let calls = 0;
+        const fail = () => Promise.reject(new Error(`call ${++calls}`));
+        const rig = await PathRig.start({
+          settings: { retry: { attempts: 5, delayMs: 60_000, maxDelayMs: 60_000, jitter: 0 } },
+          declares: { tasks: true },
+          handler: () => ({ handle: kind === 'event' ? fail : () => ({ tasks: { work: {} } }), runTask: fail }),
+        });
+        await rig.publish(['a']);
+        await rig.close();
+        rig.clock.set(rig.clock.now() - byMs);
+        await rig.restart();
+        for (const before of [1, 2]) {
+          await rig.clock.advance(55_000);
+          assert.is(calls, before);
+          await rig.clock.advance(6000);
+          assert.is(calls, before + 1);
+          await rig.reassign();
+        }
+        assert.is(rig.lines.filter((line) => /the clock is \d+ s behind/.test(line)).length, Math.sign(byMs));
+      },
+    );
 
 t.run();
