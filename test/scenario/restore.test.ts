@@ -98,6 +98,7 @@ t(
       highest = Math.max(...offsets);
     }
     assert.match(logged.join('\n'), /acknowledged after 2\d+-.* is lost.*erased since then are back/);
+    assert.match(logged.join('\n'), /after cron, forward or operators, may get new ids, unless you set idFrom/);
     assert.not.match(logged.join('\n'), /are lost|were removed/);
   },
 );

@@ -42,5 +42,7 @@ export function readRestore(dataDir: string): Restore | null {
 
 export function whatIsUndone(backupMs: number): string {
   const lost = `whatever was acknowledged after ${new Date(backupMs).toISOString()} is lost`;
-  return `${lost}, and handlers repeat their work from there. Keys that were erased since then are back: erase them again`;
+  const ids =
+    'What they emit in handleBatch, or after cron, forward or operators, may get new ids, unless you set idFrom';
+  return `${lost}, and handlers repeat their work from there. ${ids}. Keys that were erased since then are back: erase them again`;
 }
