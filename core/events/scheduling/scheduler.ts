@@ -871,6 +871,7 @@ export class Scheduler {
     this.#counts.move(event, 'join');
     this.#append(queue, event, now);
     if (this.#fair !== null) this.#rank(event, now.wallMs);
+    if (this.#settings.hasTimers) this.#fair?.ranks.lend(queue, event);
     if (event.stored?.rank !== undefined) event.joinedMs -= now.wallMs - event.stored.rank.stamp / STAMPS_PER_MS;
     if (queue.isBlocked) this.#counts.move(event, 'block');
     if (event.stored !== null) event.shrink();

@@ -1,12 +1,16 @@
 /** Gives arriving work its priority and its stamp, and warns once of attributes and keys that defeat the settings. */
 
+import { ownString } from '../../../kit/own-string.ts';
 import { DEFAULT_PRIORITY, priorityIn, type Rank, STAMPS_PER_MS } from '../../tenants/lane.ts';
 import type { Limits } from '../handling-limits.ts';
+import type { KeyQueue } from '../key-queue.ts';
 import type { PendingEvent } from '../pending-event.ts';
 import type { Backlog } from './backlog.ts';
 
 /** A few keys without a tenant are ordinary. */
 const PLAIN_KEYS_MAX = 10;
+/** Beyond so many keys, the oldest is forgotten, and its outcome keeps its own priority. */
+const URGENT_KEYS_MAX = 4096;
 
 export interface Fairness {
   /** Null: tenants don't take turns, and the oldest work of a priority goes first. */
@@ -20,6 +24,8 @@ export interface Fairness {
 export class Ranks {
   readonly #fairness: Fairness;
   readonly #backlog: Backlog;
+  /** By key: the priority of an urgent event since its last outcome. */
+  readonly #urgent = new Map<string, number>();
   #stamp = 0;
   #hasWarned = false;
   /** Infinity once a key had a tenant. */
@@ -36,6 +42,24 @@ export class Ranks {
     if (perTenant !== null && event.hasCredit) this.#checkKey(event.delivery.key);
     this.#stamp = Math.max(this.#stamp + 1, Math.floor(sinceMs) * STAMPS_PER_MS);
     return { priority: priorities ? this.#priorityOf(event) : DEFAULT_PRIORITY, stamp: this.#stamp };
+  }
+
+  /**
+   * Call it when work has joined its queue. An event lends its priority to the outcomes that it waits for. An urgent one lends it to its
+   * key's next outcome too, because its handler may put it off until the running task has ended.
+   */
+  lend({ key, cursor }: KeyQueue, joined: PendingEvent): void {
+    if (key === null || joined.rank === null || !this.#fairness.priorities) return;
+    if (joined.kind.hasHeadStart && joined.stored === null) {
+      raise(joined, this.#urgent.get(key) ?? Infinity);
+      this.#urgent.delete(key);
+    }
+    if (!joined.kind.isPublished) return;
+    const { priority } = joined.rank;
+    for (let ahead = cursor; ahead?.kind.hasHeadStart && raise(ahead, priority); ) ahead = ahead.next;
+    if (priority >= DEFAULT_PRIORITY || priority >= (this.#urgent.get(key) ?? Infinity)) return;
+    this.#urgent.set(ownString(key), priority);
+    if (this.#urgent.size > URGENT_KEYS_MAX) this.#urgent.delete(this.#urgent.keys().next().value ?? key);
   }
 
   #priorityOf({ kind, delivery: { key, event } }: PendingEvent): number {
@@ -55,4 +79,11 @@ export class Ranks {
       `limits.perTenant is set, but no key of the first ${PLAIN_KEYS_MAX} events has a "/", so they all share one tenant. Begin each key with its tenant, as in "acme/order-1"`,
     );
   }
+}
+
+/** The store lists its work by rank, so that work keeps its own. @returns whether the priority has changed */
+function raise(work: PendingEvent, priority: number): boolean {
+  if (work.rank === null || work.rank.priority <= priority || work.stored !== null || work.isStoring) return false;
+  work.rank = { priority, stamp: work.rank.stamp };
+  return true;
 }

@@ -118,14 +118,48 @@ t('a new priority for a job that is about to begin fails no task', async () => {
   assert.equal([await jobs.result('k'), (await topology.statusOf('job')).tasks?.failed], [3, 0]);
 });
 
-t('a job that becomes urgent overtakes starts that are not handled yet', async () => {
+/** Each start takes 20 seconds to handle. */
+async function openWithSlowStarts() {
   const validate = async (value: unknown) => {
     await topology.clock.wait(20_000, new AbortController().signal);
     return { value };
   };
   await open({ concurrency: 1, input: { '~standard': { version: 1, vendor: 'slow', validate } } });
-  const start = (n: number, priority: number, partitionkey = `${n}`) =>
+  return (n: number, priority: number, partitionkey = `${n}`) =>
     topology.publish('job', { type: 'start', partitionkey, priority, data: { n } });
+}
+
+for (const [when, minutes] of [
+  ['runs', 1],
+  ['has ended', 7],
+] as const)
+  t(`the outcome of a low priority does not hold up an urgent start that comes when its job ${when}`, async () => {
+    const start = await openWithSlowStarts();
+    await start(1, 5, 'k');
+    await topology.advance(MINUTE);
+    for (let n = 10; n < 90; n++) await start(n, 3);
+    await topology.advance(minutes * MINUTE);
+    await start(2, 1, 'k');
+    await topology.advance(15 * MINUTE);
+    assert.equal(calls.slice(0, 3), [1, 10, 2]);
+  });
+
+t('commands count as waiting only until they are handled', async () => {
+  await open();
+  await jobs.pause();
+  await jobs.start({ n: 1 }, k);
+  await topology.pause('job');
+  await jobs.cancel('other');
+  assert.is((await jobs.counts()).waiting, 3);
+  await topology.resume('job');
+  await jobs.pause();
+  assert.match(await failure(jobs.result('k', { timeoutMs: 1000 })), /has not ended/);
+  const { waiting, running } = await jobs.counts();
+  assert.is(waiting + running, 1);
+});
+
+t('a job that becomes urgent overtakes starts that are not handled yet', async () => {
+  const start = await openWithSlowStarts();
   await start(1, 3);
   await start(2, 5, 'k');
   await topology.advance(MINUTE);
