@@ -21,8 +21,8 @@ export interface Delivery {
   /** The timestamp of its record, in milliseconds since 1970. Absent if the topic stores no records. */
   readonly timeMs?: number | undefined;
   /**
-   * Why the event does not match the topic's schema. Only your program's consumers see such deliveries; a pipeline
-   * turns them into dead letters.
+   * Why the event does not match the topic's schema. Your program's consumers see such deliveries; a pipeline
+   * turns them into dead letters, without calling `handle`.
    */
   readonly schemaFault?: string | undefined;
   /** Set if the event is a request to this pipeline: its caller waits for the handler's `reply`. */

@@ -49,7 +49,10 @@ export interface Plugin {
   readonly requires?: Readonly<Record<string, string>>;
   /** The topic that `defineApp` connects the plugin's handler to. Default: a topic with the plugin's name. */
   readonly readsTopic?: string;
-  /** The type of event with which its handler begins a key's work. A schedule that cannot do that gets a warning. */
+  /**
+   * The type of event with which its handler begins a key's work. A schedule that cannot do that gets a warning. If the topic's schema
+   * refuses such an event, `onFailure` gets it, with `schemaFault`.
+   */
   readonly startOn?: string;
   /** Taps hooks. Called once on each thread that loads the plugin. Don't start any work here: use `hooks.start`. */
   apply(host: PluginHost): void;

@@ -253,7 +253,7 @@ export class WorkflowHandler {
     const isStart = event.type === this.#workflow.startOn;
     if (isStart ? (event.workflowcall ?? this.#workflow.version) === undefined : state?.status !== 'running') return {};
     // If the turn itself throws, as for a schema, the event is at fault.
-    if ((await this.handle(event, call).catch(() => null)) === null)
+    if (call.schemaFault !== undefined || (await this.handle(event, call).catch(() => null)) === null)
       return isStart ? await this.#onRefusedStart(call, state, error) : {};
     const keep = async (turn: Turn): Promise<void> => {
       const { run } = turn;

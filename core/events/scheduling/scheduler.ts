@@ -61,6 +61,8 @@ export interface SchedulerSettings {
   readonly hasTimes: boolean;
   /** Whether timers fire. */
   readonly hasTimers: boolean;
+  /** See `HandlerRunner.startOn`. */
+  readonly startOn?: string | undefined;
   readonly index: IndexPolicy;
   /** Null: first come, first served. It needs `backlog`. */
   readonly fairness: Fairness | null;
@@ -344,7 +346,8 @@ export class Scheduler {
       const times = timesOf(delivery.event);
       event.expiresAtMs = times.expiresAtMs;
       if (this.#cancelIfMarked(event, now)) continue;
-      if (delivery.schemaFault !== undefined || (hasTimes && isExpired(times, now.wallMs))) this.#expire(event, now);
+      if (delivery.schemaFault !== undefined) this.#refuse(event, now);
+      else if (hasTimes && isExpired(times, now.wallMs)) this.#expire(event, now);
       else if (hasTimes && (times.notBeforeMs ?? 0) > now.wallMs) this.#delay(event, times.notBeforeMs ?? 0, now);
       else this.#join(event, now);
     }
@@ -813,6 +816,14 @@ export class Scheduler {
     this.#due.add(dueMs, event);
     const isCrowded = this.#counts.withCredit.delayed > this.#settings.setAsideMax;
     if (event.hasCredit && (isCrowded || dueMs - wallMs > LONG_WAIT_MS)) this.index.wantDelayed(event);
+  }
+
+  /** A start that the schema refuses keeps its place, so that its key can note that. In another partition, that would split the key. */
+  #refuse(pending: PendingEvent, now: Instant): void {
+    const { key, partition, event } = pending.delivery;
+    if (event.type === this.#settings.startOn && key !== null && this.timers.partitionOfKey(key) === partition)
+      this.#join(pending, now);
+    else this.#expire(pending, now);
   }
 
   #joinDelayed(event: PendingEvent, now: Instant): void {

@@ -186,6 +186,10 @@ export class Executor implements RunSource, CommitListener {
       }
       // A reload may have removed `onFailure`.
       if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
+      if (next.delivery.schemaFault !== undefined && next.givenUp === null) {
+        this.#refuseStart(next);
+        continue;
+      }
       const ended = next.kind.taskOf ? this.#ended : null;
       if (gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.out, this.#now.elapsedMs) === false)
         return null;
@@ -212,7 +216,7 @@ export class Executor implements RunSource, CommitListener {
     return this.#noteStart(batch);
   }
 
-  /** Adds a run to `taken`. It ends before a duplicate or a withdrawn request, which `peek` finds next. */
+  /** Adds a run to `taken`. It ends before a duplicate, a refused start or a withdrawn request, which `peek` finds next. */
   #takeRun(max: number, taken: PendingEvent[]): readonly PendingEvent[] {
     const second = taken.length + 1;
     this.#scheduler.takeRun(max, this.#now, taken);
@@ -220,7 +224,8 @@ export class Executor implements RunSource, CommitListener {
       const event = taken[at];
       if (event?.delivery.fingerprint !== undefined && !this.#options.store.attempt(() => !this.#isDuplicate(event)))
         this.#putBack(taken.splice(at));
-      else if (event !== undefined && this.#isWithdrawn(event) !== false) this.#putBack(taken.splice(at));
+      else if (event !== undefined && (event.delivery.schemaFault !== undefined || this.#isWithdrawn(event) !== false))
+        this.#putBack(taken.splice(at));
     }
     return taken;
   }
@@ -288,13 +293,7 @@ export class Executor implements RunSource, CommitListener {
       this.#drop([event], 'cancelled', refusal(delivery, 'cancelled', `event ${delivery.event.id} is not handled`));
       return;
     }
-    if (delivery.schemaFault !== undefined) {
-      // No plugin has seen it, so none is blamed.
-      const cause = { plugin: 'schemas', hook: 'schema', message: delivery.schemaFault };
-      const letter = { ...this.#letterOf(event, cause), cause, attempts: 0 };
-      this.#giveUp(event, { fate: 'dead-letter', letter, message: cause.message });
-      return;
-    }
+    if (delivery.schemaFault !== undefined) return this.#giveUp(event, this.#refusalBySchema(event));
     this.counts.expired += 1;
     const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
     if (policy.onExpired === 'drop') this.#drop([event], 'expired', refusal(delivery, 'expired', message));
@@ -302,6 +301,21 @@ export class Executor implements RunSource, CommitListener {
       const letter = this.#letterOf(event, { message });
       this.#giveUp(event, { fate: 'dead-letter', letter, message }, { reason: 'expired' });
     }
+  }
+
+  #refusalBySchema(event: PendingEvent): GivenUp {
+    // No plugin has seen it, so none is blamed.
+    const cause = { plugin: 'schemas', hook: 'schema', message: event.delivery.schemaFault ?? '' };
+    const letter = { ...this.#letterOf(event, cause), cause, attempts: 0 };
+    return { fate: 'dead-letter', letter, message: cause.message };
+  }
+
+  /** A deploy may have replaced the handler while the event waited. */
+  #refuseStart(event: PendingEvent): void {
+    const givenUp = this.#refusalBySchema(event);
+    const isStart = event.delivery.event.type === this.#options.runner.startOn;
+    this.#scheduler.takeRun(1, this.#now);
+    if (!isStart || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
   }
 
   // 2. The outcome of the call

@@ -277,7 +277,8 @@ async function checkHandler(
     limiters,
     isAfterOperators: operators.length > 0,
   });
-  const warnings = [...ignored, ...scheduleWarnings(assemble.config, whole, loader.plugins.get(plugin)?.startOn)];
+  const startOn = loader.plugins.get(plugin)?.startOn;
+  const warnings = [...ignored, ...scheduleWarnings(assemble.config, whole, startOn)];
   const { threads, timeoutMs, memoryMiB } = config;
   const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
   const state = recipe.state ?? null;
@@ -320,7 +321,7 @@ async function checkHandler(
     );
     const log = namedLog(context.log, `handler ${name}`);
     const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
-    return new SlotRunner({ ...config, ...facts, ...inline, host, log, contextsOf, startTimer });
+    return new SlotRunner({ ...config, ...facts, ...inline, startOn, host, log, contextsOf, startTimer });
   };
   return { name, plugin, config, warnings, ...facts, view: recipe.view, keepHandledMs: recipe.keepHandledMs, open };
 }

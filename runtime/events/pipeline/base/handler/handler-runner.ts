@@ -20,6 +20,8 @@ export interface HandlerRunner {
   readonly order: 'key' | 'partition';
   /** Whether it takes events that are given up, for the handler's `onFailure`. */
   readonly hasOnFailure?: boolean;
+  /** An event of this type goes to `onFailure` even if its topic's schema refuses it. */
+  readonly startOn?: string | undefined;
   /** The limits that its scheduler has to apply. */
   readonly limits: HandlingLimits;
   readonly load: RunnerLoad;

@@ -78,6 +78,7 @@ export interface SlotRunnerOptions {
   readonly batchMax: number;
   readonly hasState: boolean;
   readonly hasOnFailure?: boolean;
+  readonly startOn?: string | undefined;
   readonly hasTasks?: boolean;
   readonly limits: HandlingLimits;
   readonly priorities?: boolean;
@@ -145,6 +146,10 @@ export class SlotRunner implements HandlerRunner {
   /** With tasks, the limits count those instead. */
   get limits(): HandlingLimits {
     return this.tasks === undefined ? this.#options.limits : NO_LIMITS;
+  }
+
+  get startOn(): string | undefined {
+    return this.#options.startOn;
   }
 
   get hasOnFailure(): boolean {

@@ -63,7 +63,7 @@ interface IntakeOptions {
 
 /** What the handler's settings say about its intake. */
 export interface IntakeSettings
-  extends Pick<SchedulerSettings, 'limits' | 'shared' | 'by' | 'setAsideMax' | 'hasTimers' | 'fairness'> {
+  extends Pick<SchedulerSettings, 'limits' | 'shared' | 'by' | 'setAsideMax' | 'hasTimers' | 'startOn' | 'fairness'> {
   readonly inFlightMax: number;
   readonly stateMiB: number;
   readonly backlogMiB: number;

@@ -469,6 +469,7 @@ export class Sink implements IntakeReader {
       limits,
       shared,
       hasTimers: hasState,
+      startOn: runner.startOn,
       stopTimeoutMs: handler.stopTimeoutMs,
       hasTasks: this.tasks !== null,
     });
