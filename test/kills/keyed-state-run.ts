@@ -28,6 +28,7 @@ import {
   STUCK_MS,
   untilProgress,
 } from './sites.ts';
+import { auditError } from './stall-report.ts';
 
 const PIPELINE = 'work';
 
@@ -193,7 +194,7 @@ async function audit(site: Site, workload: Workload, directory: string): Promise
   const runtime = await start({
     config: { ...config, pipelines: [...config.pipelines, check] },
     cwd: directory,
-    log: (line) => void lines.push(JSON.stringify(line)),
+    log: (level, text) => void lines.push(`${new Date().toISOString()} ${level} ${text}`),
   });
   try {
     await runtime.publish(
@@ -201,8 +202,8 @@ async function audit(site: Site, workload: Workload, directory: string): Promise
       [...keys].map((key) => ({ type: 'audit', partitionkey: key, data: { n: 0 } })),
     );
     const withinMs = STUCK_MS + workload.events;
-    await eventually(() => model.audited.size === keys.size, { withinMs, everyMs: LOOK_EVERY_MS }).catch((cause) => {
-      throw new Error(`${model.audited.size} of ${keys.size} keys were audited\n${lines.join('\n')}`, { cause });
+    await eventually(() => model.audited.size === keys.size, { withinMs, everyMs: LOOK_EVERY_MS }).catch(async () => {
+      throw await auditError(`${model.audited.size} of ${keys.size} keys were audited`, runtime, lines);
     });
     for (const key of keys) model.checkTimeline(key, await wholeTimeline(runtime, key, config.pipelines[0]?.name));
     return model;

@@ -3,6 +3,8 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { formatStatus } from '../../runtime/app/cli/status.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
@@ -37,6 +39,12 @@ export async function stallError(what: string, { client, root, processes }: Stal
   const znodes = await Promise.all(FOLDERS.map((name) => treeOf(client, `${root}/threadkeeper/${name}`)));
   writeFileSync(join(folder, 'znodes.txt'), znodes.join(''));
   return new Error([headline, ...parts, `${what}: see ${folder}`].join('\n'));
+}
+
+/** For the runtime in this process that checks the results at the end. */
+export async function auditError(what: string, runtime: Runtime, lines: readonly string[]): Promise<Error> {
+  const status = await runtime.status().then((found) => `${JSON.stringify(found)}\n${formatStatus(found)}`, String);
+  return new Error([`${new Date().toISOString()} ${what}`, status, ...lines].join('\n'));
 }
 
 async function statusOf(flags: readonly string[]): Promise<string> {

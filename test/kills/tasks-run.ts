@@ -28,6 +28,7 @@ import {
   STUCK_MS,
   untilProgress,
 } from './sites.ts';
+import { auditError } from './stall-report.ts';
 import { TasksModel } from './tasks-model.ts';
 
 /** A line of `calls`, before the backup and after its restore. */
@@ -110,14 +111,17 @@ async function audit(site: Site, workload: Workload, cwd: string, model: TasksMo
   });
   const config = configOf(site, workload);
   const pipelines = [...config.pipelines, { name: 'check', topic: 'journal', handler: { use, threads: 0 } }];
-  const runtime = await start({ config: { ...config, pipelines }, cwd, log: () => {} });
+  const lines: string[] = [];
+  const runtime = await start({ config: { ...config, pipelines }, cwd, log: (_, text) => void lines.push(text) });
   try {
     await runtime.publish(
       'jobs',
       [...keys].map((partitionkey) => ({ type: 'audit', partitionkey, data: { n: 0 } })),
     );
     const withinMs = STUCK_MS + workload.events;
-    await eventually(() => model.audited.size === keys.size, { withinMs, everyMs: LOOK_EVERY_MS });
+    await eventually(() => model.audited.size === keys.size, { withinMs, everyMs: LOOK_EVERY_MS }).catch(async () => {
+      throw await auditError(`${model.audited.size} of ${keys.size} keys were audited`, runtime, lines);
+    });
     return await collect(storeFaults(runtime, model));
   } finally {
     await runtime.close();
