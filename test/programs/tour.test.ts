@@ -64,6 +64,7 @@ t(
       await eventually(async () => /quiet/.test(await ask(first, 'events timers regions')), SLOWLY);
       assert.ok((await kafkaTopics(first)).includes('earthquakes'));
       assert.is(await first.signal('SIGINT'), 0);
+      assert.not.match(first.stderr, /Remove the generator/, 'its replay loops, so it is never done');
     } finally {
       await first.kill9();
     }

@@ -16,6 +16,7 @@ import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../../c
 import type { TreeAccess, WatchZnode } from '../../../../../core/hooks/tree-access.ts';
 import { PluginError } from '../../../../../core/kit/errors.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { sharedAbort, sharedSignal } from '../../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../../kit/thread-memory.ts';
 import { namedLog } from '../../../shared/pipeline-log.ts';
@@ -294,7 +295,9 @@ async function makeSource(
   const ending = sharedAbort();
   const signal = sharedSignal(services.draining, ending.signal, ...lost);
   const reached = await readCheckpoint({ znodes, path, seams, signal: closing });
-  if (generator.name === 'replay' && topic.canPrepare) seams.log.warn(REPLAY_REPEATS);
+  // With `loop`, rows are meant to repeat.
+  if (generator.name === 'replay' && topic.canPrepare && !propertiesOf(generator.options).loop)
+    seams.log.warn(REPLAY_REPEATS);
   const health = new GeneratorHealth({ pipeline, generator: generator.name, log: seams.log });
   const context = {
     ...contextOf(storedName, topic.name, { ...services, draining: signal }),
