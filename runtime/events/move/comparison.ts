@@ -56,7 +56,7 @@ export class Comparison {
 
   /** Continues up to these ends, and yields now and then. @throws Error where the copy differs, with the place */
   async *compare(end: Offsets): AsyncGenerator<void> {
-    const [source, copy] = this.#cursors(this.#end, end);
+    const [source, copy] = this.#cursors(this.events === 0 ? await this.#commonStart(end) : this.#end, end);
     for (let record = await source.head(); record !== null; record = await source.next()) {
       const found = await this.#find(record, copy, this.events === 0);
       if (typeof found === 'string') {
@@ -80,6 +80,23 @@ export class Comparison {
       );
     }
     this.#end = end;
+  }
+
+  /**
+   * In a move back, the copy may begin with records that the source has deleted. They are skipped. Otherwise every old record of the
+   * source would count as deleted here, and groups would skip those that they have not read.
+   */
+  async #commonStart(end: Offsets): Promise<Offsets> {
+    const { source, target, signal } = this.#sides;
+    if (!deletesAnything(source.settings) || !deletesAnything(target.settings)) return this.#end;
+    const [records, copy] = this.#cursors(this.#end, end);
+    const first = await records.head();
+    // A copy that has origins needs no search.
+    for (let found = await copy.head(); first !== null && found?.origin === null; found = await copy.next()) {
+      signal.throwIfAborted();
+      if (isSameRecord(first, found)) return { source: first.offset, copy: found.offset };
+    }
+    return this.#end;
   }
 
   /** The same position in the copy, with the events that were handled out of order. */

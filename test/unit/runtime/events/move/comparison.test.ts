@@ -1,0 +1,39 @@
+/** A move back, after either side has deleted its oldest records. */
+
+import type { Deletion } from '../../../../../core/events/move/moved-records.ts';
+import { Comparison } from '../../../../../runtime/events/move/comparison.ts';
+import type { MoveSide } from '../../../../../runtime/events/move/move-sides.ts';
+import { assert, suite } from '../../../../support/suite.ts';
+import { unchecked } from '../../../../support/unchecked.ts';
+
+const t = suite('comparison of a move');
+
+const END = 10;
+const UNREAD = 6;
+
+function sideFrom(start: number, settings: Partial<Deletion>): MoveSide {
+  const records = Array.from({ length: END }, (_, offset) => {
+    return { offset, timeMs: offset, origin: null, record: { key: null, value: Buffer.of(offset), headers: [] } };
+  });
+  return unchecked({
+    settings: { retentionMs: null, retentionBytes: null, cleanup: 'delete', ...settings },
+    async *scan(_: number, from: number, end: number) {
+      yield records.slice(Math.max(start, from), end);
+    },
+  });
+}
+
+for (const [who, onKafka, here, deleted] of [
+  ['Kafka', 3, 0, 0],
+  ['the event log', 0, 3, 3],
+] as const) {
+  t(`unread events that are older than keepHandledMs stay unread, if ${who} has deleted more`, async () => {
+    const [source, target] = [sideFrom(onKafka, { retentionMs: 5000 }), sideFrom(here, { keepHandledMs: 100 })];
+    const comparison = new Comparison({ source, target, nowMs: () => 1000, signal: new AbortController().signal }, 0);
+    assert.ok((await comparison.compare({ source: END, copy: END }).next()).done);
+    assert.is((await comparison.positionOf({ offset: UNREAD, ahead: [] })).offset, UNREAD);
+    assert.equal([comparison.events, comparison.deletedThere], [7, deleted]);
+  });
+}
+
+t.run();
