@@ -131,7 +131,7 @@ export class Comparison {
     ];
   }
 
-  /** Takes the record's copy from the cursor, or says why there is none. */
+  /** Finds the matching record and moves the cursor past it. If it is missing, returns the reason. */
   async #find(
     record: RecordAtOffset,
     copy: RecordCursor,
