@@ -31,7 +31,7 @@ import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/base
 import { listStates } from '../../events/pipeline/base/state/list-states.ts';
 import type { RedriveOptions } from '../../events/pipeline/event-path/dead-letters/redrive.ts';
 import type { TimelineOptions } from '../../events/pipeline/operations/keys/timelines.ts';
-import type { PauseOptions } from '../../events/pipeline/running/lifecycle/pauses.ts';
+import type { MapIndex, PauseOptions } from '../../events/pipeline/running/lifecycle/pauses.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { Log } from '../../kit/logger.ts';
 import { filter, takeWhile } from '../../kit/rxjs.ts';
@@ -98,7 +98,7 @@ export abstract class Operations {
    * await topology.pause('ship');
    * (await topology.statusOf('ship')).state; // → 'paused'
    */
-  async pause(pipeline: string, options?: PauseOptions): Promise<void> {
+  async pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
     await this.perform('pause', { pipeline, only: options?.only });
   }
 

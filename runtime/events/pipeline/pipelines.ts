@@ -48,7 +48,7 @@ import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operat
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
 import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
-import type { PauseOptions } from './running/lifecycle/pauses.ts';
+import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
 import { windDown } from './running/lifecycle/wind-down.ts';
@@ -264,7 +264,7 @@ export class Pipelines {
    * restarts and reloads, until you resume the pipeline. Idempotent.
    * @returns a promise that resolves once the pause is stored, and so applies to all processes that share the pipeline
    */
-  pause(pipeline: string, options?: PauseOptions): Promise<void> {
+  pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
     return this.#lifecycle.pause(pipeline, options);
   }
 

@@ -1,4 +1,4 @@
-/** Compiles `usage.ts` against the built package, once as it is and once for each mistake, all in one run of the compiler. */
+/** Compiles users' programs against the built package: `usage.ts`, as it is and once for each mistake, and `fakes.ts`. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,35 +35,47 @@ const MISTAKES: Readonly<Record<string, readonly [string, string]>> = {
   'emit-from-batch': ['count: data.lines.length', 'count: data.lines'],
 };
 
-const types = suite('programs/types');
-
-types('correct use of typed topics compiles, and each mistake does not', () => {
+/** Compiles the programs in one run, as a project that has installed the package. @returns what the compiler printed */
+function compile(programs: Readonly<Record<string, string>>): string {
   const folder = mkdtempSync(join(tmpdir(), 'threadkeeper-types-'));
   try {
-    const usage = readFileSync(join(root, 'test/programs/types/usage.ts'), 'utf8');
     mkdirSync(join(folder, 'node_modules'));
     symlinkSync(root, join(folder, 'node_modules/threadkeeper'));
     for (const name of ['rxjs', '@types'])
       symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
-    writeFileSync(join(folder, 'correct.mts'), usage);
-    for (const [name, [correct, wrong]] of Object.entries(MISTAKES)) {
-      assert.is(usage.split(correct).length, 2, `${name} replaces one place`);
-      writeFileSync(join(folder, `${name}.mts`), usage.replace(correct, wrong));
-    }
+    for (const [name, source] of Object.entries(programs)) writeFileSync(join(folder, `${name}.mts`), source);
     const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: 'nodenext', types: ['node'] };
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-    const { stdout } = spawnSync(join(root, 'node_modules/.bin/tsc'), ['--pretty', 'false'], {
-      cwd: folder,
-      encoding: 'utf8',
-    });
-    // Codes below 2000 are syntax errors, which would hide all others.
-    const refused = new Set(
-      Array.from(stdout.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS[2-9]\d+/gm), ([, name]) => name),
-    );
-    assert.equal([...refused].sort(), Object.keys(MISTAKES).sort(), stdout);
+    const tsc = join(root, 'node_modules/.bin/tsc');
+    const { stdout, status } = spawnSync(tsc, ['--pretty', 'false'], { cwd: folder, encoding: 'utf8' });
+    assert.is(status === 0, stdout === '', `the compiler ended with ${status}`);
+    return stdout;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+const sourceOf = (name: string): string => readFileSync(join(root, 'test/programs/types', name), 'utf8');
+
+const types = suite('programs/types');
+
+types('correct use of typed topics compiles, and each mistake does not', () => {
+  const usage = sourceOf('usage.ts');
+  const programs: Record<string, string> = { correct: usage };
+  for (const [name, [correct, wrong]] of Object.entries(MISTAKES)) {
+    assert.is(usage.split(correct).length, 2, `${name} replaces one place`);
+    programs[name] = usage.replace(correct, wrong);
+  }
+  const printed = compile(programs);
+  // Codes below 2000 are syntax errors, which would hide all others.
+  const refused = new Set(
+    Array.from(printed.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS[2-9]\d+/gm), ([, name]) => name),
+  );
+  assert.equal([...refused].sort(), Object.keys(MISTAKES).sort(), printed);
+});
+
+types('the fakes of runtimes and contexts that compiled with an earlier release still compile', () => {
+  assert.is(compile({ fakes: sourceOf('fakes.ts') }), '');
 });
 
 types.run();

@@ -18,6 +18,13 @@ export interface PauseOptions {
   readonly only?: 'tasks' | undefined;
 }
 
+/**
+ * Lets `names.map(app.pause, app)` compile. `map` passes an index as the options, which TypeScript accepts only if they share a
+ * property with a number. An overload would do that too, but would break users' fakes of `pause`.
+ * @inline
+ */
+export type MapIndex = { readonly toFixed?: unknown };
+
 interface PausesOptions {
   readonly znodes: Znodes;
   readonly time: Seams;
