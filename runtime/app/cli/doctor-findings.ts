@@ -6,7 +6,7 @@
 export type Level = 'ok' | 'warn' | 'fail';
 
 export interface Finding {
-  /** One of `node`, `memory`, `files`, `clock`, `port`, `directory`, `backup`. */
+  /** One of `node`, `memory`, `files`, `clock`, `port`, `directory`, `disk`, `backup`. */
   readonly check: string;
   readonly level: Level;
   /** The state that was found. */
@@ -32,6 +32,8 @@ export interface DirectoryFact {
   readonly problem: string | null;
   readonly isInUse?: boolean;
   readonly freeBytes: number | null;
+  readonly lacksSockets?: boolean;
+  readonly ignoresCase?: boolean;
   /** Median time of a small synced write; null: not measured. */
   readonly syncMs: number | null;
   /** mtime of the newest file in it; null: no files. */
@@ -136,6 +138,18 @@ export function judgeDirectory({ path, problem, isInUse, freeBytes, syncMs }: Di
     );
   }
   return finding('directory', 'ok', found, '');
+}
+
+/** What is unusual about a directory's disk. Most apps run there all the same. */
+export function judgeDisk({ path, lacksSockets, ignoresCase }: DirectoryFact): Finding[] {
+  const findings: Finding[] = [];
+  if (lacksSockets) {
+    const advice = 'only processes with the same temp folder can share it: for several containers, use a volume';
+    findings.push(finding('disk', 'warn', `${path} cannot hold a Unix socket`, advice));
+  }
+  if (ignoresCase)
+    findings.push(finding('disk', 'ok', `${path} ignores case, so two topics cannot differ only in case`, ''));
+  return findings;
 }
 
 function finding(check: string, level: Level, found: string, advice: string): Finding {

@@ -2,8 +2,8 @@
  * `threadkeeper doctor [FILE]`: checks whether `start` would run on this machine with this configuration, and run well. Exit code 0
  * without failures, 1 with a failure, 2 for a configuration error.
  *
- * It binds each port for a moment, and writes one small file to each existing data directory and deletes it again. It changes
- * nothing else.
+ * It binds each port for a moment, and creates a few small files and a socket on the disk of each data directory, and deletes them
+ * again. It changes nothing else.
  */
 
 import {
@@ -15,7 +15,6 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
-  statfsSync,
   statSync,
   writeSync,
 } from 'node:fs';
@@ -29,18 +28,22 @@ import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError, DirectoryInUseError } from '../../ensemble/storage/errors.ts';
 import { readSessionSecret } from '../../ensemble/storage/session-secret.ts';
 import { preciseMs, wallMs } from '../../kit/clock.ts';
+import { ignoresCase } from '../../kit/disk-traits.ts';
+import { spaceAt } from '../../kit/free-space.ts';
 import { FolderLocation } from '../backup/continuous/folder-location.ts';
 import { isBucket } from '../backup/continuous/open-location.ts';
 import { backupProblem, unfinishedStep } from '../backup/folder.ts';
 import { loadConfig } from '../config/load.ts';
 import { placesOf } from '../data-directories.ts';
 import { commandOptions } from '../define-app/app-config.ts';
+import { holdsSockets } from '../join/join-folder.ts';
 import { listenError } from '../listen-error.ts';
 import {
   type DirectoryFact,
   type Finding,
   judgeClock,
   judgeDirectory,
+  judgeDisk,
   judgeFiles,
   judgeMemory,
   judgeNode,
@@ -84,6 +87,7 @@ async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
     judgeClock(nowMs, directories),
     ...ports.map(judgePort),
     ...directories.map(judgeDirectory),
+    ...directories.slice(0, 1).flatMap(judgeDisk),
     ...(await examineBackup(ensemble)),
   ];
 }
@@ -163,17 +167,21 @@ function whyRefused(place: DataDirectorySpec, nowMs: number): DirectoryFact | nu
   }
 }
 
-function lookAtDirectory(path: string): DirectoryFact {
+export function lookAtDirectory(path: string): DirectoryFact {
   const nothing = { path, freeBytes: null, syncMs: null, newestMs: null };
   try {
     const existing = nearestExisting(path);
     if (!statSync(existing).isDirectory()) return { ...nothing, problem: `${existing} is not a directory` };
     accessSync(existing, constants.W_OK | constants.X_OK);
-    const { bavail, bsize } = statfsSync(existing);
-    const freeBytes = bavail * bsize;
+    const disk = {
+      freeBytes: spaceAt(existing)?.freeBytes ?? null,
+      // Windows has pipes instead.
+      lacksSockets: process.platform !== 'win32' && !holdsSockets(existing),
+      ignoresCase: ignoresCase(existing),
+    };
     // `start` creates missing directories.
-    if (existing !== path) return { ...nothing, problem: null, freeBytes };
-    return { path, problem: null, freeBytes, syncMs: measureSync(path), newestMs: newestIn(path) };
+    if (existing !== path) return { ...nothing, problem: null, ...disk };
+    return { path, problem: null, ...disk, syncMs: measureSync(path), newestMs: newestIn(path) };
   } catch (error) {
     return { ...nothing, problem: messageOf(error) };
   }

@@ -8,6 +8,9 @@
  *
  * The kernel accepts connections for a frozen process, and refuses them for a dead one, in any container. So a socket shows
  * whether its process exists, without a timeout.
+ *
+ * Some disks cannot hold a socket: /mnt/c in WSL 2, Docker Desktop's shared folders, and any disk on Windows. The sockets are then in
+ * the user's socket directory, under a hash of these paths, and an empty file stands for each guest.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -20,6 +23,7 @@ import { listen } from '../../ensemble/net/sockets.ts';
 import { makePrivateDirectory } from '../../ensemble/storage/data-directory.ts';
 import { DataDirectoryError, systemCodeOf } from '../../ensemble/storage/errors.ts';
 import { sharedNs } from '../../kit/clock.ts';
+import { lacksSockets } from '../../kit/disk-traits.ts';
 
 export const JOIN_FOLDER = '.join';
 const GUEST = 'guest-';
@@ -43,6 +47,8 @@ export interface Ticket {
 
 export class JoinFolder {
   readonly path: string;
+  /** If not, only processes with the same temp folder find each other. */
+  readonly holdsSockets: boolean;
 
   /** Creates the folder. @throws DataDirectoryError if it belongs to another user, or cannot be created */
   constructor(dataDir: string) {
@@ -55,6 +61,7 @@ export class JoinFolder {
       requireOwn(this.path, dataDir);
       // Kubernetes opens a volume's folders to its group.
       fs.chmodSync(this.path, 0o700);
+      this.holdsSockets = holdsSockets(this.path);
     } catch (cause) {
       if (!isSystemError(cause)) throw cause;
       throw new DataDirectoryError(dataDir, `it cannot be joined (${cause.message})`, { cause });
@@ -70,7 +77,7 @@ export class JoinFolder {
     const name = `${GUEST}${rank === 'last' ? '-' : ''}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex')}`;
     const server = net.createServer((socket) => socket.destroy());
     await listen(server, { path: this.#socketOf(name), exclusive: true });
-    if (IS_WINDOWS) fs.writeFileSync(join(this.path, name), '');
+    if (!this.holdsSockets) fs.writeFileSync(join(this.path, name), '');
     return { name, rank, close: () => void server.close() };
   }
 
@@ -79,30 +86,46 @@ export class JoinFolder {
     const names = fs.readdirSync(this.path).filter((name) => name.startsWith(GUEST) && name > (after?.name ?? ''));
     const living = names.map(async (name) => {
       const connection = await connectTo(this.#socketOf(name));
-      if (connection === 'nobody') removeSocket(join(this.path, name));
+      if (connection === 'nobody') this.#forget(name);
       else if (connection !== 'busy') connection.destroy();
       return connection !== 'nobody';
     });
     return (await Promise.all(living)).filter(Boolean).length;
   }
 
-  /** A long path is reached through a link in the temp folder, which may get cleaned at any time. @returns the path for sockets */
-  ensureShortPath(): string {
-    if (IS_WINDOWS || Buffer.byteLength(this.path) <= FOLDER_BYTES_MAX) return this.path;
-    // Also if the link exists: it is ours only if no other user can open that folder.
-    prepareSocketDirectory();
-    const link = shortPathOf(this.path);
-    try {
-      fs.symlinkSync(this.path, link);
-    } catch (error) {
-      if (systemCodeOf(error) !== 'EEXIST') throw error;
-    }
-    return link;
+  /** Restores what the sockets' paths need in the temp folder, which may get cleaned at any time. */
+  ensureShortPath(): void {
+    this.#socketOf('owner');
   }
 
   #socketOf(name: string): string {
-    return IS_WINDOWS ? shortPathOf(join(this.path, name)) : join(this.ensureShortPath(), name);
+    if (this.holdsSockets) return join(shortPathTo(this.path), name);
+    prepareSocketDirectory();
+    return shortPathOf(join(this.path, name));
   }
+
+  #forget(name: string): void {
+    removeSocket(join(this.path, name));
+    if (!this.holdsSockets && !IS_WINDOWS) removeSocket(this.#socketOf(name));
+  }
+}
+
+export function holdsSockets(folder: string): boolean {
+  return !IS_WINDOWS && !lacksSockets(shortPathTo(folder));
+}
+
+/** A long path is reached through a link in the temp folder. */
+function shortPathTo(folder: string): string {
+  if (Buffer.byteLength(folder) <= FOLDER_BYTES_MAX) return folder;
+  // Also if the link exists: it is ours only if no other user can open that folder.
+  prepareSocketDirectory();
+  const link = shortPathOf(folder);
+  try {
+    fs.symlinkSync(folder, link);
+  } catch (error) {
+    if (systemCodeOf(error) !== 'EEXIST') throw error;
+  }
+  return link;
 }
 
 /** `busy`: any other failure, such as the full backlog of a frozen process. */

@@ -218,8 +218,7 @@ export class Succession {
           askedMs = monotonicMs();
         }
         if (!hasTold && lockedMs - ownedMs > NEWS_AFTER_MS) {
-          const by = holder === null ? 'its owner' : `process ${holder.pid}`;
-          this.log('warn', `waiting for data directory ${this.dataDir}: ${by} has it, and does not answer guests yet`);
+          this.#warnOfSilence(holder === null ? 'its owner' : `process ${holder.pid}`);
           hasTold = true;
         }
       } else if (monotonicMs() >= notBeforeMs) {
@@ -229,6 +228,16 @@ export class Succession {
       }
       await pause(monotonicMs() - ownedMs < POLL_MS.firstFor ? POLL_MS.first : POLL_MS.later, null, { signal });
     }
+  }
+
+  #warnOfSilence(holder: string): void {
+    const hint = this.#folder.holdsSockets
+      ? ''
+      : '. This disk cannot hold a Unix socket, so only processes with the same temp folder can share it. For containers, use a volume';
+    this.log(
+      'warn',
+      `waiting for data directory ${this.dataDir}: ${holder} has it, and does not answer guests yet${hint}`,
+    );
   }
 
   /** Resolves when the owner has gone. */

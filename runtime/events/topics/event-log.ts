@@ -36,6 +36,7 @@ import {
   summaryOfTopic,
   type TopicSummary,
 } from './admin/summaries.ts';
+import { CaseGuard } from './admin/topic-case.ts';
 import {
   completeDeletion,
   type DeletionServices,
@@ -87,6 +88,8 @@ export interface EventLogOptions {
   readonly firstProducerId?: number;
   /** @internal Their disks are watched. */
   readonly directories?: Directories | undefined;
+  /** @internal Whether the disk of the topics does. */
+  readonly ignoresCase?: boolean;
 }
 
 /** Services that in-process members and Kafka clients share, so that both can join the same group. */
@@ -117,6 +120,7 @@ export class EventLog implements EventLogAccess {
   readonly #placement: OwnerPlacement;
   /** By topic: openings, deletions and added partitions. */
   readonly #changes = new SerialQueues<string>();
+  readonly #caseGuard: CaseGuard | null;
   readonly #uses = new TopicUses();
   readonly #intakes = new TopicUses();
   readonly #topics = new Map<string, TopicLog>();
@@ -137,6 +141,7 @@ export class EventLog implements EventLogAccess {
     const { znodes, hosts, seams } = options;
     const { signal } = this.#closing;
     this.#znodes = new EventZnodes(znodes, seams, signal);
+    this.#caseGuard = options.ignoresCase === true ? new CaseGuard(this.#znodes) : null;
     this.groupServices = {
       coordinator: new GroupCoordinator({ seams, signal }),
       offsets: new OffsetsOfGroups(this.#znodes),
@@ -636,7 +641,10 @@ export class EventLog implements EventLogAccess {
       const { partitions } = settings;
       if (partitions > found.settings.partitions) await growTopic(this.#znodes, { ...found, topic: name, partitions });
     }
-    const kept = await keepSettings(this.#znodes, name, settings, { id: this.#newTopicId(), defaults });
+    const keep = () => keepSettings(this.#znodes, name, settings, { id: this.#newTopicId(), defaults });
+    const kept = await (this.#caseGuard === null || settings === undefined
+      ? keep()
+      : this.#caseGuard.admit(name, keep));
     if (open !== null) {
       const isOther = !isDeepStrictEqual(open.settings, kept.settings);
       open.change(kept.settings);

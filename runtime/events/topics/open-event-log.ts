@@ -1,6 +1,7 @@
 /** Opens the event log of a runtime: on the threads of its ensemble, or in memory if the ensemble is. */
 
 import { wallMs } from '../../kit/clock.ts';
+import { ignoresCase } from '../../kit/disk-traits.ts';
 import type { Log } from '../../kit/logger.ts';
 import { chance } from '../../kit/random.ts';
 import type { ZnodesWithChildren } from '../shared/event-znodes.ts';
@@ -52,6 +53,7 @@ export async function openEventLog({
     firstOffset,
     firstProducerId,
     directories: inMemory ? undefined : directories,
+    ignoresCase: !inMemory && directories !== undefined && ignoresCase(directories.dataDir),
   });
   if (!inMemory && directories !== undefined)
     eventLog.foundTopics = await findLostTopics(eventLog.znodes, `${directories.dataDir}/events`, seams.log);

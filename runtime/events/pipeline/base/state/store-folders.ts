@@ -1,7 +1,7 @@
 /** Opens a pipeline's store of keys in `<directory>/<pipeline>`. It is loaded only for pipelines that have one. */
 
-import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import fs from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { type OrderedStore, StoreDamageError } from '../../../../../core/events/store/ordered-store.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
@@ -24,7 +24,8 @@ export async function openPipelineStore({ directory, pipeline, log }: StoreFolde
   for (let number = 1, wasRemoved = false; ; ) {
     const folder = join(directory, number === 1 ? pipeline : `${pipeline}@${number}`);
     try {
-      return await openStore({ directory: folder, cacheBytes: storeCacheBytes() });
+      if (!isOfTwin(folder)) return await openStore({ directory: folder, cacheBytes: storeCacheBytes() });
+      number += 1;
     } catch (error) {
       if (error instanceof StoreLockedError) number += 1;
       else if (error instanceof StoreDamageError && !wasRemoved) {
@@ -60,8 +61,13 @@ export async function clearUnusedStores(directory: string, pipeline: string): Pr
 }
 
 function foldersOf(directory: string, pipeline: string): string[] {
-  const names = existsSync(directory) ? readdirSync(directory) : [];
+  const names = fs.existsSync(directory) ? fs.readdirSync(directory) : [];
   return names.filter((name) => name.replace(/@\d+$/, '') === pipeline).map((name) => join(directory, name));
+}
+
+/** Where names ignore case, the folder may be that of a pipeline whose name differs only so. */
+function isOfTwin(folder: string): boolean {
+  return fs.existsSync(folder) && !fs.readdirSync(dirname(folder)).includes(basename(folder));
 }
 
 /** A process on Kafka may have no folder that it can write to. */
