@@ -5,12 +5,13 @@
  * anything else moves, and its fix finds the other branches as they were.
  */
 
-import { isDeclared, UsageError } from './errors.ts';
+import { UsageError } from '../runs/errors.ts';
+import { faultInOptions } from '../runs/options.ts';
+import { type Branch, scopes } from '../runs/scope.ts';
+import type { Outcome } from '../runs/values.ts';
 import { noteItemError } from './old-rules/error-classes.ts';
-import { faultInOptions } from './options.ts';
 import { NEVER, type Replay } from './replay.ts';
-import { type Branch, scopes } from './scope.ts';
-import type { Outcome } from './values.ts';
+import { isDeclared } from './step-error.ts';
 
 const MAP_CONCURRENCY = 10;
 

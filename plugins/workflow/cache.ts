@@ -6,11 +6,11 @@
  */
 
 import { type CacheAccount, type Entries, SerialQueue } from '../../core/hooks/index.ts';
+import type { WorkflowRun } from '../runs/run-state.ts';
+import { heapBytesOf } from '../runs/values.ts';
 import type { Replay, RunServices } from './replay.ts';
 import { Run, type RunHead, type StoredStep } from './run.ts';
-import type { WorkflowRun } from './run-state.ts';
 import { startReplay } from './start-replay.ts';
-import { heapBytesOf } from './values.ts';
 import { upgrade } from './view.ts';
 
 /** The size estimate looks for strings in at most this many steps, because it runs at every turn. */

@@ -1,47 +1,10 @@
 /** Cancels and retries. Each comes as an event, or as a timer from `setState`, and is checked in the key's turn. */
 
 import { type CloudEvent, type Delivery, RequestError } from '../../core/hooks/index.ts';
-import { propertiesOf } from './errors.ts';
+import type { Conditions } from '../runs/commands.ts';
+import { hasEnded, type WorkflowRun } from '../runs/run-state.ts';
 import type { RunHead, StoredStart } from './run.ts';
-import { hasEnded, type WorkflowRun } from './run-state.ts';
 import type { Turn } from './turn.ts';
-
-/** The types of the events that `runsOf` sends. */
-export const COMMANDS = {
-  cancel: 'threadkeeper.run.cancel',
-  retry: 'threadkeeper.run.retry',
-  result: 'threadkeeper.run.result',
-} as const;
-
-/** The data of a cancel or a retry. */
-export interface Conditions {
-  readonly status?: WorkflowRun['status'] | undefined;
-  readonly keepRunning?: boolean | undefined;
-  /** The partitions' end offsets when a bulk cancel began. Runs that were started after them are not cancelled. */
-  readonly ends?: Readonly<Record<string, number>> | undefined;
-}
-
-export function isCommand({ type }: CloudEvent): boolean {
-  return Object.values<string>(COMMANDS).includes(type);
-}
-
-/**
- * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
- * The request that follows it has that name in `unless`, so it acts only if the worker does not know the name, as during a rename.
- * That request needs a worker, so a process that can publish without one adds the former name to `to`.
- */
-export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
-  const { to, unless } = propertiesOf(event.data);
-  const isOurs = (address: unknown): boolean => {
-    const { pipeline, formerly = pipeline } = propertiesOf(address);
-    return pipelineNames.includes(pipeline) || pipelineNames.includes(formerly);
-  };
-  return replyId === undefined ? isOurs(to) : !isOurs(unless);
-}
-
-export function cancelText(type: string | undefined): string {
-  return `the run was cancelled${type === undefined ? '' : ` by event ${JSON.stringify(type)}`}`;
-}
 
 /** Whether the run has failed, or is failing, and a retry could continue it. Such a run must keep the events that it gets. */
 export function isFailedForNow({ status, undoing, version, isJob }: RunHead | WorkflowRun): boolean {

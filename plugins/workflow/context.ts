@@ -1,52 +1,7 @@
 /** What a workflow's `run` gets: the types of its functions, and the error that a failed step throws. */
 
-import type {
-  CloudEvent,
-  EventInitOf,
-  PluginLog,
-  ReplyOf,
-  StandardSchema,
-  TaskContext,
-  TopicRef,
-} from '../../core/hooks/index.ts';
-
-/** A value after a trip through JSON: a `Date` becomes a string. */
-export type Stored<Value> = Value extends { toJSON(): infer Json }
-  ? Json
-  : Value extends string | number | boolean
-    ? Value
-    : Value extends object
-      ? { [Key in keyof Value]: Stored<Value[Key]> }
-      : Value;
-
-/** What a step or an undo gets for one attempt. */
-export interface StepCall {
-  /** Unique for this step of this run, and the same in every attempt. Use it as an idempotency key. */
-  readonly id: string;
-  /** The attempt number, starting at 1. */
-  readonly attempt: number;
-  /** Aborts at a timeout, at a cancel with `abortOnCancel`, when a shutdown runs out of time, or when the partition moves. Pass it to `fetch`. */
-  readonly signal: AbortSignal;
-}
-
-/** What a step gets for one attempt, with its stream and its checkpoint. */
-export interface StepContext extends StepCall, Pick<TaskContext, 'write' | 'checkpoint' | 'resumed'> {}
-
-/** How a step and its undo are retried. */
-export interface StepRetry {
-  /** Attempts in all. Default 5. */
-  readonly attempts?: number | undefined;
-  /** The delay before the second attempt. It doubles with each further attempt. Default 1,000. */
-  readonly delayMs?: number | undefined;
-  /** The longest delay. Default 60,000. */
-  readonly maxDelayMs?: number | undefined;
-  /** How long `UnavailableError` uses no attempt. Default: one hour. */
-  readonly unavailableMs?: number | undefined;
-  /** Limits each attempt, up to a day. Default: the handler's `timeoutMs` (30 seconds). */
-  readonly timeoutMs?: number | undefined;
-  /** After the last attempt, the run is held until you retry it. With `throw`, `run` gets a `StepError`, for a fallback. */
-  readonly onExhausted?: 'hold' | 'throw' | undefined;
-}
+import type { CloudEvent, EventInitOf, PluginLog, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 
 /** The options of `step`. */
 export interface StepOptions<Result = unknown> extends StepRetry {

@@ -7,7 +7,8 @@ import {
   type TopicRef,
   warnOfUnknownOptions,
 } from '../../core/hooks/index.ts';
-import type { StepContext, Stored } from './context.ts';
+import type { StepContext, Stored } from '../runs/context.ts';
+import { propertiesOf } from '../runs/errors.ts';
 import {
   COMMON_OPTIONS,
   pluginOf,
@@ -17,7 +18,6 @@ import {
   type StartEvent,
   WEEK_MS,
 } from './define.ts';
-import { propertiesOf } from './errors.ts';
 import { JOB_STEP } from './job-rules.ts';
 
 const TIMEOUT_MS = 3_600_000;

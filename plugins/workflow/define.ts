@@ -12,9 +12,10 @@ import {
   type TopicRef,
   warnOfUnknownOptions,
 } from '../../core/hooks/index.ts';
-import type { FullContext, RunContext, StepCall, StepRetry, Stored, WorkflowContext } from './context.ts';
+import type { StepCall, StepRetry, Stored } from '../runs/context.ts';
+import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from '../runs/options.ts';
+import type { FullContext, RunContext, WorkflowContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
-import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 import type { Workflow } from './replay.ts';
 import { RUN_SCHEMA } from './run-schema.ts';
 import { RUN_VIEW } from './view.ts';

@@ -1,11 +1,11 @@
 /** The events that a key keeps until a `waitFor` takes them: how many, and for how long. */
 
-import type { CloudEvent, Handling } from '../../core/hooks/index.ts';
-import { UsageError } from './errors.ts';
-import { clearRefusal } from './refused-start.ts';
+import type { CloudEvent } from '../../core/hooks/index.ts';
+import { UsageError } from '../runs/errors.ts';
+import { clearRefusal } from '../runs/refused-start.ts';
+import { copyOf } from '../runs/values.ts';
 import { RUN_MAX, type Run, type StoredEvent } from './run.ts';
 import type { Turn } from './turn.ts';
-import { copyOf } from './values.ts';
 
 const RUNNING_MAX = 10_000;
 /** The limits for a key without a run. They are lower, because the run may never start. */
@@ -80,9 +80,4 @@ function drop({ run, cached }: Turn, early: StoredEvent): void {
   const why = type === workflow.cancelOn ? 'a cancel counts for an hour at most' : 'no run has started within keepMs';
   run.removeEarly(early);
   warn(`expired ${type}`, `early event ${JSON.stringify(type)} is dropped: ${why}`);
-}
-
-/** A topic in memory has no records, and so no timestamps. */
-export function storedAtMsOf({ timeMs, event }: Handling, nowMs: number): number {
-  return Math.min(nowMs, timeMs ?? (Date.parse(event.time ?? '') || nowMs));
 }

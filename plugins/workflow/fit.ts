@@ -5,8 +5,8 @@
  * up to there, asks for exactly those records. Beyond that point any code fits, which lets a deploy change a run's future.
  */
 
+import { labelOf } from '../runs/run-state.ts';
 import type { Replay } from './replay.ts';
-import { labelOf } from './run-state.ts';
 
 /** Call it after recording requests. It also notes where a full commit has postponed records, so that a replay does not expect them. */
 export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: Replay): void {

@@ -19,37 +19,30 @@ import {
   type TypedResult,
   traceOf,
 } from '../../core/hooks/index.ts';
+import { skipped } from '../runs/attempts.ts';
+import { COMMANDS, type Conditions, cancelText, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
+import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
+import { noteRefusal, showsRefusal } from '../runs/refused-start.ts';
+import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
+import { catchRejections } from '../runs/scope.ts';
+import { copyOf } from '../runs/values.ts';
+import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
 import { type CachedRun, RunCache } from './cache.ts';
-import {
-  COMMANDS,
-  type Conditions,
-  cancelRun,
-  cancelText,
-  isCommand,
-  isCommandFor,
-  isFailedForNow,
-  retryIfDue,
-  withdrawsJob,
-} from './commands.ts';
-import { addEarlyEvent, expireEarlyEvents, keepEvent, storedAtMsOf } from './early-events.ts';
-import { messageOf, propertiesOf, UsageError } from './errors.ts';
+import { cancelRun, isFailedForNow, retryIfDue, withdrawsJob } from './commands.ts';
+import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
 import { BegunJobs, stepOfJob, warnOfOldData } from './job-rules.ts';
 import { awaitNewerCode, lookForNewerCode } from './newer-runs.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { onFailureStep } from './on-failure.ts';
-import { noteRefusal, showsRefusal } from './refused-start.ts';
 import type { Workflow } from './replay.ts';
 import { askForResult, giveResults } from './results.ts';
 import { isRetried } from './retry.ts';
 import type { RunHead, StoredStep, TaskData } from './run.ts';
-import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from './run-state.ts';
-import { catchRejections } from './scope.ts';
 import { endCall } from './send.ts';
 import { beginNext, keepsEventForNext, recordStart } from './starts.ts';
-import { endStep, Step, skipped } from './step.ts';
+import { endStep, Step } from './step.ts';
 import { Turn } from './turn.ts';
 import { endUndo, findUndo } from './undo.ts';
-import { copyOf } from './values.ts';
 
 const NOT_AWAITED = 'its run no longer waits for it';
 /** The cached run may be ahead of its commits, or have an outcome that a rebalance has discarded. Only the next turn can tell. */
@@ -57,8 +50,6 @@ const OUT_OF_DATE =
   'this attempt was skipped, because its run has changed: the step starts again if the run still needs it';
 /** How long a job's task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
 const ABORT_WAIT_MS = 5000;
-const WARN_EVERY_MS = 10_000;
-const WARN_KINDS_MAX = 1000;
 /** Tests replay at every turn, which takes time with the square of the steps. */
 const TEST_REPLAY_STEPS_MAX = 200;
 const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null } } as const;
@@ -70,13 +61,13 @@ export class WorkflowHandler {
   readonly #context: HandlerContext;
   readonly #cache: RunCache;
   readonly #createdMs: number;
+  readonly #warn: WarnOfKey;
   readonly #jobs = new BegunJobs();
-  /** By kind: the elapsed time of the last warning, and how many were left out since. */
-  readonly #warned = new Map<string, { readonly atMs: number; more: number }>();
 
   constructor(workflow: Workflow, context: HandlerContext) {
     this.#workflow = workflow;
     this.#context = context;
+    this.#warn = warningsOf(context);
     this.#createdMs = context.clock.now();
     this.#cache = new RunCache(
       (key) => ({ workflow, pipeline: context.pipeline, key, log: context.log, warn: this.#warn.bind(this, key) }),
@@ -328,18 +319,6 @@ export class WorkflowHandler {
     const isTested = this.#context.clock.isVirtual && cached.run.steps.size <= TEST_REPLAY_STEPS_MAX;
     if (isTested || (cached.isInOtherTrace && caller === 'same trace')) cached.replay = null;
     if (cached.replay === null) cached.isInOtherTrace = caller === 'other trace';
-  }
-
-  /** An outage fails the same step of many runs, so each kind is logged only now and then. */
-  #warn(key: string | null, kind: string, text: string, error?: unknown): void {
-    const { clock, log } = this.#context;
-    const last = this.#warned.get(kind);
-    if (last !== undefined && clock.elapsedMs() - last.atMs < WARN_EVERY_MS) return void last.more++;
-    if (this.#warned.size >= WARN_KINDS_MAX) this.#warned.clear();
-    this.#warned.set(kind, { atMs: clock.elapsedMs(), more: 0 });
-    const more = last?.more ? ` (and ${last.more} more like this)` : '';
-    const { stack } = propertiesOf(error);
-    log.warn(`run ${JSON.stringify(key)}: ${text}${more}`, typeof stack === 'string' ? stack : undefined);
   }
 }
 

@@ -1,25 +1,8 @@
-/**
- * The two identities of a run. Step ids depend on the starting event's id, so they stay if you send it again after a lost disk.
- * The ids of events also depend on its time: a key's later run may start with the same id, and `sql` would skip what it emits.
- */
+/** The ids of what a run sends. */
 
-import { createHash } from 'node:crypto';
-import { type Delivery, emitIdOf } from '../../core/hooks/index.ts';
+import { digestOf } from '../runs/ids.ts';
+import { idOf } from '../runs/run-state.ts';
 import type { RunHead, StoredStep } from './run.ts';
-import { idOf } from './run-state.ts';
-
-export function idsOfRun(pipeline: string, { topic, offset, key, event }: Delivery): Pick<RunHead, 'id' | 'cause'> {
-  const emitId = emitIdOf(event, topic);
-  // A call may be sent again after its failed job is forgotten.
-  const id = event.workflowcall === undefined ? event.id : String(event.redriveof ?? event.id);
-  // A child takes its id from its parent's call. A copy of that event does not.
-  const ofCall = emitIdOf({ ...event, id }, topic) === id ? event.workflowstep : undefined;
-  return {
-    id: digestOf(pipeline, key ?? '', event.source, ofCall ?? id),
-    // An event that is emitted again has another time.
-    cause: digestOf(emitId ?? event.time ?? offset),
-  };
-}
 
 /** The `idFrom` of an event that the run sends. */
 export function causeIn({ id, cause = '' }: RunHead, name: string): string {
@@ -34,8 +17,4 @@ export function callIdOf({ id }: RunHead, record: StoredStep): string {
 /** The attribute `workflowparent` of a run's calls. */
 export function parentIdOf({ pipeline, key }: { readonly pipeline: string; readonly key: string }): string {
   return `${pipeline}/${encodeURIComponent(Buffer.from(key).toString())}`;
-}
-
-export function digestOf(...parts: readonly unknown[]): string {
-  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24);
 }

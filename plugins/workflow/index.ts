@@ -1,16 +1,14 @@
 /** The entry point `threadkeeper/workflow`: workflows as plain async functions. It uses only the public plugin API. */
 
+export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
+export type { Attempts, EarlyEvent, ErrorRecord, StepRecord, UndoRecord, WorkflowRun } from '../runs/run-state.ts';
 export {
   type CallOptions,
   type FullContext,
   type RaceResult,
   type RunContext,
-  type StepCall,
-  type StepContext,
   StepError,
   type StepOptions,
-  type StepRetry,
-  type Stored,
   type WaitOptions,
   type WorkflowContext,
 } from './context.ts';
@@ -25,7 +23,6 @@ export {
 } from './define.ts';
 export { defineJob, type JobContext, type JobSettings } from './define-job.ts';
 export { retryRun } from './retry.ts';
-export type { Attempts, EarlyEvent, ErrorRecord, StepRecord, UndoRecord, WorkflowRun } from './run-state.ts';
 export {
   type CancelOptions,
   type ResultOptions,

@@ -2,13 +2,13 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, TaskOutcome } from '../../core/hooks/index.ts';
+import { skipped } from '../runs/attempts.ts';
+import { messageOf, propertiesOf } from '../runs/errors.ts';
+import { idOf } from '../runs/run-state.ts';
+import { check } from '../runs/values.ts';
 import type { CachedRun } from './cache.ts';
-import { messageOf, propertiesOf } from './errors.ts';
 import type { Run, RunHead, StoredStep } from './run.ts';
-import { idOf } from './run-state.ts';
-import { skipped } from './step.ts';
 import { stopAfter } from './stop.ts';
-import { check } from './values.ts';
 
 export const JOB_STEP = 'run';
 

@@ -1,11 +1,12 @@
 /** A definition's `onFailure`, as the last step of a failed run. It needs no replay of `run`. */
 
+import type { StepContext } from '../runs/context.ts';
+import { errorOf } from '../runs/errors.ts';
+import { idOf, ON_FAILURE } from '../runs/run-state.ts';
 import type { CachedRun } from './cache.ts';
-import { type StepContext, StepError } from './context.ts';
-import { errorOf } from './errors.ts';
+import { StepError } from './context.ts';
 import { Replay } from './replay.ts';
 import type { RunHead } from './run.ts';
-import { idOf, ON_FAILURE } from './run-state.ts';
 import { Step } from './step.ts';
 
 /** Starts it, if the run needs that. @returns whether the run has to wait for it */

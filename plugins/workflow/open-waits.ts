@@ -5,7 +5,7 @@
  * each wait with each event. A wait that has ended leaves a queue once it is the first there.
  */
 
-import { propertiesOf } from './errors.ts';
+import { propertiesOf } from '../runs/errors.ts';
 import type { Run, StoredEvent } from './run.ts';
 import { SortedQueue } from './sorted-queue.ts';
 

@@ -1,8 +1,9 @@
 /** Detects that `run` awaits something other than a step. Each replay would repeat that work (E333). */
 
-import { UnsupportedError, UsageError } from './errors.ts';
+import { UsageError } from '../runs/errors.ts';
 import { isUnheard } from './old-rules/lost-waits.ts';
 import { PLAIN_AWAIT, type Replay, type Request } from './replay.ts';
+import { UnsupportedError } from './step-error.ts';
 
 /** After these delays, a run wakes to see whether `run` has continued by itself. */
 const LOOKS_MS = [1000, 5000, 30_000];

@@ -8,17 +8,19 @@
 import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
-import type { FullContext, StepCall, StepRetry } from './context.ts';
-import { messageOf, stepErrorOf, UnsupportedError, UsageError } from './errors.ts';
-import { dueTurn } from './large-copies.ts';
+import type { StepCall, StepRetry } from '../runs/context.ts';
+import { messageOf, UsageError } from '../runs/errors.ts';
+import { dueTurn } from '../runs/large-copies.ts';
+import { faultInName } from '../runs/options.ts';
+import { idOf, labelOf, type StepName } from '../runs/run-state.ts';
+import { type Branch, noteAwake, scopes, type Warn } from '../runs/scope.ts';
+import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../runs/values.ts';
+import type { FullContext } from './context.ts';
 import { AwaitedPromise, PromiseUse } from './old-rules/awaited.ts';
 import { OpenWaits } from './open-waits.ts';
-import { faultInName } from './options.ts';
 import { byOrder, RUN_MAX, type Run, type StoredStep } from './run.ts';
-import { idOf, labelOf, type StepName } from './run-state.ts';
-import { type Branch, noteAwake, scopes, type Warn } from './scope.ts';
 import { SortedQueue } from './sorted-queue.ts';
-import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from './values.ts';
+import { stepErrorOf, UnsupportedError } from './step-error.ts';
 
 /** A definition with its defaults and options, and without its types. */
 export interface Workflow {

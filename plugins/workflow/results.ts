@@ -4,22 +4,13 @@
  */
 
 import { type Entries, faultInReply } from '../../core/hooks/index.ts';
-import { refusalText } from './refused-start.ts';
+import type { RunOutcome } from '../runs/commands.ts';
+import { refusalText } from '../runs/refused-start.ts';
 import type { Run } from './run.ts';
 import type { Turn } from './turn.ts';
 
 const WAITING_MAX = 100;
 const OUTCOMES_MAX = 10;
-
-export interface RunOutcome {
-  /** `open`: ask again. `missing`: the key has no run. */
-  readonly status: 'open' | 'missing' | 'done' | 'failed' | 'cancelled';
-  readonly run: number;
-  readonly error?: string | undefined;
-  readonly value?: unknown;
-  /** The outcome is too large for a reply, and is in this entry. */
-  readonly entry?: string;
-}
 
 /** @param wanted  the run's number. Without one, the reply comes at once */
 export async function askForResult(

@@ -1,10 +1,10 @@
 /** `retryRun`, and how a run learns of it. */
 
 import type { LabelSettings, Labels, TimerSetting } from '../../core/hooks/index.ts';
-import { propertiesOf } from './errors.ts';
-import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
+import { propertiesOf } from '../runs/errors.ts';
+import { isShownRefusal, REDRIVE_ADVICE } from '../runs/refused-start.ts';
+import type { WorkflowRun } from '../runs/run-state.ts';
 import type { RunHead } from './run.ts';
-import type { WorkflowRun } from './run-state.ts';
 
 /**
  * Continues a held run with today's code, or a failed job. Its steps get new attempts, with the same ids and checkpoints. Without a

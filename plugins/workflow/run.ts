@@ -12,7 +12,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../core/hooks/index.ts';
-import { type Refusal, showsRefusal } from './refused-start.ts';
+import { type Refusal, showsRefusal } from '../runs/refused-start.ts';
 import {
   type EarlyEvent,
   type ErrorRecord,
@@ -23,8 +23,8 @@ import {
   type StepRecord,
   type UndoRecord,
   type WorkflowRun,
-} from './run-state.ts';
-import { type SchemaOutput, sizeOf } from './values.ts';
+} from '../runs/run-state.ts';
+import { type SchemaOutput, sizeOf } from '../runs/values.ts';
 
 export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
 /** Far enough below the runtime's limits for one result that the last change always fits. */

@@ -12,13 +12,13 @@ import {
   type StreamEnd,
   type TopicRef,
 } from '../../core/hooks/index.ts';
-import { COMMANDS, type Conditions } from './commands.ts';
+import type { RunOutcome } from '../runs/commands.ts';
+import { COMMANDS, type Conditions } from '../runs/commands.ts';
+import { propertiesOf } from '../runs/errors.ts';
+import { faultInOptions } from '../runs/options.ts';
+import { isShownRefusal, REDRIVE_ADVICE } from '../runs/refused-start.ts';
+import type { WorkflowRun } from '../runs/run-state.ts';
 import type { RunPlugin } from './define.ts';
-import { propertiesOf } from './errors.ts';
-import { faultInOptions } from './options.ts';
-import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
-import type { RunOutcome } from './results.ts';
-import type { WorkflowRun } from './run-state.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 const STATUSES: readonly unknown[] = ['running', 'held', ...ENDS];

@@ -7,25 +7,18 @@ import {
   type TopicRef,
   withTraceOf,
 } from '../../core/hooks/index.ts';
+import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, USAGE_CODE, UsageError } from '../runs/errors.ts';
+import { digestOf } from '../runs/ids.ts';
+import { faultInOptions } from '../runs/options.ts';
+import { labelOf } from '../runs/run-state.ts';
+import { scopes } from '../runs/scope.ts';
+import { asStored, check, copyOf, type Outcome, writeOutput } from '../runs/values.ts';
 import type { CallOptions } from './context.ts';
-import {
-  failureOf,
-  messageOf,
-  NO_REPLY_CODE,
-  propertiesOf,
-  stackOf,
-  stepErrorOf,
-  USAGE_CODE,
-  UsageError,
-} from './errors.ts';
-import { callIdOf, causeIn, digestOf, parentIdOf } from './ids.ts';
-import { faultInOptions } from './options.ts';
+import { callIdOf, causeIn, parentIdOf } from './ids.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
-import { labelOf } from './run-state.ts';
-import { scopes } from './scope.ts';
 import { Step } from './step.ts';
-import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts';
+import { stepErrorOf } from './step-error.ts';
 
 const CALL_OPTIONS = ['cancelWith', 'timeoutMs', 'pipeline', 'undo', 'onExhausted'];
 /** With these reasons a call has failed for good. With the others, its handler has not dealt with it. */

@@ -1,16 +1,16 @@
 /** Calls `run` with its context. `show`, `now` and `log` need no records, so they are here in full. */
 
 import type { PluginLog } from '../../core/hooks/index.ts';
+import { scopes } from '../runs/scope.ts';
+import { asStored } from '../runs/values.ts';
 import { map, race } from './branches.ts';
 import type { WaitOptions } from './context.ts';
 import { misfitOf } from './fit.ts';
 import type { SimilarWaits } from './old-rules/lost-waits.ts';
 import { Replay, type RunServices } from './replay.ts';
 import type { Run } from './run.ts';
-import { scopes } from './scope.ts';
 import { call, emit } from './send.ts';
 import { step } from './step.ts';
-import { asStored } from './values.ts';
 import { sleep, sleepUntil, waitFor } from './waits.ts';
 
 export async function startReplay(run: Run, services: RunServices): Promise<Replay> {

@@ -12,17 +12,18 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Handling, RequestError } from '../../core/hooks/index.ts';
-import { cancelText } from './commands.ts';
-import { keepEvent, storedAtMsOf, takeEarlyCancel } from './early-events.ts';
-import { noReplyError } from './errors.ts';
-import { digestOf, idsOfRun, parentIdOf } from './ids.ts';
+import { cancelText, storedAtMsOf } from '../runs/commands.ts';
+import { noReplyError } from '../runs/errors.ts';
+import { digestOf, idsOfRun } from '../runs/ids.ts';
+import { clearRefusal } from '../runs/refused-start.ts';
+import { hasEnded } from '../runs/run-state.ts';
+import { check, copyOf, sizeOf, writeOutput } from '../runs/values.ts';
+import { keepEvent, takeEarlyCancel } from './early-events.ts';
+import { parentIdOf } from './ids.ts';
 import { type BegunJobs, isExhaustedJob, requeueJob } from './job-rules.ts';
-import { clearRefusal } from './refused-start.ts';
 import { keepOutcome } from './results.ts';
 import type { NewStart, Run, StoredEvent } from './run.ts';
-import { hasEnded } from './run-state.ts';
 import type { Turn } from './turn.ts';
-import { check, copyOf, sizeOf, writeOutput } from './values.ts';
 
 const CALLERS_MAX = 100;
 const STARTS_MAX = 100;

@@ -10,24 +10,20 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
-import { NonRetryableError, type TaskContext, type TaskOutcome, type TaskSetting } from '../../core/hooks/index.ts';
-import type { StepContext, StepOptions } from './context.ts';
-import { failureOf, isDeclared, messageOf, propertiesOf, USAGE_CODE } from './errors.ts';
+import type { TaskContext, TaskOutcome } from '../../core/hooks/index.ts';
+import { DECLARED, marked, SKIPPED, skipped, taskOf } from '../runs/attempts.ts';
+import type { StepContext } from '../runs/context.ts';
+import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../runs/errors.ts';
+import { faultInOptions, RETRY_OPTIONS } from '../runs/options.ts';
+import { labelOf } from '../runs/run-state.ts';
+import { type Scope, scopes } from '../runs/scope.ts';
+import { asStored, copyOf } from '../runs/values.ts';
+import type { StepOptions } from './context.ts';
 import { callIdOf, causeIn } from './ids.ts';
-import { faultInOptions, RETRY_OPTIONS } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredStep } from './run.ts';
-import { type Attempts, labelOf } from './run-state.ts';
-import { type Scope, scopes } from './scope.ts';
-import { asStored, copyOf } from './values.ts';
 
 const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel', 'limiter'];
-const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs: 3_600_000, jitter: 0.25 } as const;
-const TIMEOUT_MAX_MS = 86_400_000;
-const DELAY_MAX_MS = 2 ** 31 - 1;
-const SKIPPED = 'step-skipped';
-/** A task's error loses its class, so this code carries the news that the step has declared its failure. */
-const DECLARED = 'step-declared';
 /** What an HTTP header carries unchanged. */
 const HEADER_VALUE = /^[\t\x20-\x7e\x80-\xff]*(?<![\t ])$/;
 
@@ -148,34 +144,4 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.isJob || run.head.undoing);
   if (mayFail || !run.isVersioned) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });
-}
-
-function marked(error: unknown): unknown {
-  const { retryable, stack } = propertiesOf(error);
-  if (retryable !== false || !isDeclared(error)) return error;
-  return Object.assign(new NonRetryableError(messageOf(error), { cause: error }), { code: DECLARED, stack });
-}
-
-/** Ends a task without failing its step. */
-export function skipped(why: string): Error {
-  return Object.assign(new NonRetryableError(why), { code: SKIPPED });
-}
-
-/** @param earlier  the attempts of tasks before this one */
-function taskOf(options: StepOptions, earlier: Attempts) {
-  const { attempts = DEFAULTS.attempts, unavailableMs = DEFAULTS.unavailableMs, timeoutMs } = options;
-  const { delayMs = DEFAULTS.delayMs, maxDelayMs = Math.max(delayMs, DEFAULTS.maxDelayMs) } = options;
-  const whole = (value: number, min = 0, max = Number.MAX_SAFE_INTEGER) =>
-    Math.min(Math.max(Math.ceil(value), min), max);
-  return {
-    timeoutMs: timeoutMs === undefined ? undefined : whole(timeoutMs, 1, TIMEOUT_MAX_MS),
-    limiter: options.limiter,
-    retry: {
-      attempts: whole(attempts - (earlier.attempts ?? 0), 1),
-      delayMs: whole(delayMs, 0, DELAY_MAX_MS),
-      maxDelayMs: whole(maxDelayMs, 0, DELAY_MAX_MS),
-      unavailableMs: whole(unavailableMs),
-      jitter: DEFAULTS.jitter,
-    },
-  } satisfies TaskSetting;
 }

@@ -1,8 +1,8 @@
 /** Stops the pending steps of a run that is ending, or of a branch that has lost a `race`. */
 
+import { labelOf } from '../runs/run-state.ts';
+import type { Warn } from '../runs/scope.ts';
 import type { Run, StoredStep } from './run.ts';
-import { labelOf } from './run-state.ts';
-import type { Warn } from './scope.ts';
 import { cancelChild } from './send.ts';
 
 /** How long an undo waits for its call's reply. Otherwise it would often come before the effect that it should reverse. */

@@ -18,18 +18,11 @@ import {
   type TimerSetting,
   traceOf,
 } from '../../core/hooks/index.ts';
+import { messageOf, noReplyError, propertiesOf, recordOf, stackOf, UsageError } from '../runs/errors.ts';
+import { hasEnded, idOf, labelOf, ON_FAILURE } from '../runs/run-state.ts';
+import { asStored, check } from '../runs/values.ts';
 import type { CachedRun, RunningAttempt } from './cache.ts';
 import { StepError } from './context.ts';
-import {
-  isDeclared,
-  messageOf,
-  noReplyError,
-  propertiesOf,
-  recordOf,
-  stackOf,
-  UnsupportedError,
-  UsageError,
-} from './errors.ts';
 import { noteConsumed } from './fit.ts';
 import { failureOfJob, isExhaustedJob, resetJob } from './job-rules.ts';
 import { stuckText } from './old-rules/dead-letter.ts';
@@ -40,11 +33,10 @@ import { awaitsOnFailure, errorOfRun } from './on-failure.ts';
 import { allowFix, nextLookMs, refuseIfIdle } from './plain-awaits.ts';
 import type { Replay, Request } from './replay.ts';
 import { RUN_MAX, type Run, type StoredEvent, type StoredStep } from './run.ts';
-import { hasEnded, idOf, labelOf, ON_FAILURE } from './run-state.ts';
 import { cancelChild } from './send.ts';
+import { isDeclared, UnsupportedError } from './step-error.ts';
 import { awaitsReply, stopAfter, stopStep } from './stop.ts';
 import { undoNext } from './undo.ts';
-import { asStored, check } from './values.ts';
 import { endNextWait, hasFired } from './waits.ts';
 
 /** The maximum size of all replies in one commit. */

@@ -1,12 +1,12 @@
 /** Undoes the steps of a run, one task at a time and the last first. An undo is a closure of `run`, so a replay has to find it. */
 
 import type { EmittedEvent, TaskOutcome } from '../../core/hooks/index.ts';
+import { messageOf, messageWithCauses, stackOf } from '../runs/errors.ts';
+import { idOf, labelOf } from '../runs/run-state.ts';
 import type { CachedRun } from './cache.ts';
-import { messageOf, messageWithCauses, stackOf } from './errors.ts';
 import { skipTo } from './old-rules/skip-to-undo.ts';
 import type { Replay, Request } from './replay.ts';
 import { byOrder, type Run, type StoredStep } from './run.ts';
-import { idOf, labelOf } from './run-state.ts';
 import { Call } from './send.ts';
 import { Step } from './step.ts';
 

@@ -12,7 +12,9 @@ import {
   type StateView,
   type ViewedKey,
 } from '../../core/hooks/index.ts';
-import { clearRefusal, isShownRefusal, refusalText, showsRefusal } from './refused-start.ts';
+import { clearRefusal, isShownRefusal, refusalText, showsRefusal } from '../runs/refused-start.ts';
+import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
+import { copyOf, heapBytesOf, sizeOf } from '../runs/values.ts';
 import { isRetried } from './retry.ts';
 import {
   byOrder,
@@ -26,8 +28,6 @@ import {
   taskNameOf,
 } from './run.ts';
 import { issueInRun } from './run-schema.ts';
-import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from './run-state.ts';
-import { copyOf, heapBytesOf, sizeOf } from './values.ts';
 
 /** How many characters are shown. Any run that fits into one state is shown whole. */
 const SHOWN_MAX = { all: 256 * 1024, early: 64 * 1024 } as const;

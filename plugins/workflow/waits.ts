@@ -6,15 +6,15 @@
  */
 
 import { type CloudEvent, parseTime, type Timer } from '../../core/hooks/index.ts';
+import { messageOf } from '../runs/errors.ts';
+import { faultInNumbers, faultInOptions } from '../runs/options.ts';
+import { labelOf } from '../runs/run-state.ts';
+import { asStored, check, copyOf, type Outcome, writeOutput } from '../runs/values.ts';
 import type { WaitOptions } from './context.ts';
-import { messageOf } from './errors.ts';
 import { RacedWait, type SimilarWaits } from './old-rules/lost-waits.ts';
 import { type Match, sortedFields } from './open-waits.ts';
-import { faultInNumbers, faultInOptions } from './options.ts';
 import { type Replay, Request } from './replay.ts';
 import type { Run, StoredEvent, StoredStep } from './run.ts';
-import { labelOf } from './run-state.ts';
-import { asStored, check, copyOf, type Outcome, writeOutput } from './values.ts';
 import { WaitCounts } from './wait-counts.ts';
 
 const OPTIONS = ['timeoutMs', 'schema', 'match'];

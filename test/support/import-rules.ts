@@ -76,6 +76,9 @@ function inOrder(whole: ImportRule, names: readonly string[]): ImportRule[] {
   return [...parts.map((from, at) => ({ ...whole, from, areas: [...outside, ...parts.slice(0, at + 1)] })), whole];
 }
 
+/** What jobs and workflows share. */
+const RUNS = ['core/hooks/index.ts', 'plugins/runs/'];
+
 export const IMPORT_RULES: readonly ImportRule[] = [
   core('core/kit/'),
   ensemble('jute'),
@@ -107,7 +110,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   events('registry', ['shared']),
   events('store', []),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
-  { from: 'plugins/workflow/', areas: ['core/hooks/index.ts', 'plugins/workflow/'], packages: ['rxjs'], node: true },
+  { from: 'plugins/runs/', areas: RUNS, packages: ['rxjs'], node: true },
+  { from: 'plugins/workflow/', areas: [...RUNS, 'plugins/workflow/'], packages: ['rxjs'], node: true },
   { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },

@@ -6,8 +6,8 @@
  * callback is called, nothing listens to the other members any more.
  */
 
+import { reportRejection } from '../../runs/scope.ts';
 import { StepError } from '../context.ts';
-import { reportRejection } from '../scope.ts';
 
 type Callback<Value, Next> = ((value: Value) => Next | PromiseLike<Next>) | null | undefined;
 

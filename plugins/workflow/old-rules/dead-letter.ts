@@ -1,8 +1,8 @@
 /** Without a `version`, a run that cannot continue is not held. Its next timer becomes a dead letter, whose redrive continues it. */
 
 import { NonRetryableError } from '../../../core/hooks/index.ts';
+import { labelOf } from '../../runs/run-state.ts';
 import type { CachedRun } from '../cache.ts';
-import { labelOf } from '../run-state.ts';
 import { Send } from '../send.ts';
 
 export function stuckText({ error }: { readonly error: string }): string {

@@ -1,9 +1,9 @@
 /** Without a `version`, any error undoes a run. These guesses spare it if a deploy seems to be at fault. */
 
+import { UsageError } from '../../runs/errors.ts';
+import { labelOf } from '../../runs/run-state.ts';
 import { StepError } from '../context.ts';
-import { UsageError } from '../errors.ts';
 import type { Replay } from '../replay.ts';
-import { labelOf } from '../run-state.ts';
 
 /** The errors of `map` items, kept only if the first item threw in code that had succeeded in an earlier replay. */
 const itemFaults = new WeakMap<Replay, Set<unknown>>();

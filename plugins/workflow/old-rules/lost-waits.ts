@@ -3,11 +3,11 @@
  * again, as in a loop, the new wait "repeats" the loser, and gets the event that the loser takes. awaited.ts detects the loss.
  */
 
-import { UnsupportedError } from '../errors.ts';
+import { labelOf } from '../../runs/run-state.ts';
 import { Mailbox, type Match } from '../open-waits.ts';
 import type { Replay, Request } from '../replay.ts';
 import type { StoredEvent } from '../run.ts';
-import { labelOf } from '../run-state.ts';
+import { UnsupportedError } from '../step-error.ts';
 
 type Wait = Request & { readonly timeoutMs: number | undefined; readonly match: Match };
 

@@ -1,9 +1,9 @@
 /** Without a `version`, a failed run is undone, so a retry has to rewind it: failed and undone steps run again. */
 
+import { idOf, labelOf } from '../../runs/run-state.ts';
+import type { Warn } from '../../runs/scope.ts';
+import { sizeOf } from '../../runs/values.ts';
 import { byOrder, type Run, type StoredStep } from '../run.ts';
-import { idOf, labelOf } from '../run-state.ts';
-import type { Warn } from '../scope.ts';
-import { sizeOf } from '../values.ts';
 
 export function beginRewind(run: Run, warn: Warn): void {
   run.head.retry = 'resetting';

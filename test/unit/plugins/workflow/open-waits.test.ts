@@ -1,9 +1,9 @@
 /** The index of open waits gives what comparing each wait with each event gives, at a linear cost. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { propertiesOf } from '../../../../plugins/runs/errors.ts';
 import type { RunContext } from '../../../../plugins/workflow/context.ts';
 import { keepEvent } from '../../../../plugins/workflow/early-events.ts';
-import { propertiesOf } from '../../../../plugins/workflow/errors.ts';
 import { type Match, OpenWaits, sortedFields } from '../../../../plugins/workflow/open-waits.ts';
 import { Run } from '../../../../plugins/workflow/run.ts';
 import { startReplay } from '../../../../plugins/workflow/start-replay.ts';

@@ -1,8 +1,7 @@
 /** Errors as a run stores them, and as it throws them again. */
 
 import { NonRetryableError, RequestError } from '../../core/hooks/index.ts';
-import { StepError } from './context.ts';
-import { type ErrorRecord, labelOf, type StepRecord } from './run-state.ts';
+import type { ErrorRecord, StepRecord } from './run-state.ts';
 
 const ERROR_MAX = 500;
 const STACK_MAX = 2000;
@@ -10,22 +9,16 @@ const CAUSES_MAX = 5;
 export const USAGE_CODE = 'invalid-use';
 export const NO_REPLY_CODE = 'no-room-for-reply';
 
-/** The workflow uses its context wrongly, so a retry cannot help. */
+/** A workflow or a job is used wrongly, so a retry cannot help. */
 export class UsageError extends NonRetryableError {
   readonly code = USAGE_CODE;
 }
 
-/** The workflow may be right, but asks for more than we can do. Its run waits for a redrive, and is not undone. */
-export class UnsupportedError extends UsageError {}
-
-/** Whether the workflow has said that this is final. With a `version`, nothing else fails a run or a step. */
-export function isDeclared(error: unknown): boolean {
+/** Whether your code has said that this error is final. */
+export function isFinal(error: unknown): boolean {
   // Clients set `retryable: false` also for an expired session or token. The name covers another copy of the class.
-  const isFinal = error instanceof NonRetryableError || propertiesOf(error).name === 'NonRetryableError';
-  return (
-    error instanceof StepError ||
-    (isFinal && !(error instanceof UsageError) && propertiesOf(error).isFromRuntime !== true)
-  );
+  const isOfClass = error instanceof NonRetryableError || propertiesOf(error).name === 'NonRetryableError';
+  return isOfClass && !(error instanceof UsageError) && propertiesOf(error).isFromRuntime !== true;
 }
 
 /** Refuses a caller although the run has not failed. The cause tells a parent so, which is then held instead of undone. */
@@ -43,13 +36,6 @@ export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | '
 export function stackOf(error: unknown): string | undefined {
   const { stack } = propertiesOf(error);
   return typeof stack === 'string' && stack.includes('\n') ? stack.slice(0, STACK_MAX) : undefined;
-}
-
-export function stepErrorOf(record: StepRecord): StepError<string | number> {
-  const { name: step, error, code, cause } = record;
-  const made = new StepError(`${labelOf(record)} failed: ${error}`, { step, code, cause: cause && errorOf(cause) });
-  // Uses the stored stack, because the new error's own stack shows only the replay.
-  return Object.assign(made, record.stack && { stack: `StepError: ${made.message}\nCaused by: ${record.stack}` });
 }
 
 export function recordOf(error: unknown, causesLeft = CAUSES_MAX): ErrorRecord {

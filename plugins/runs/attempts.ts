@@ -1,0 +1,43 @@
+/** A step or a job as a task: its settings, and the errors by which an attempt tells its key why it has ended. */
+
+import { NonRetryableError, type TaskSetting } from '../../core/hooks/index.ts';
+import type { StepRetry } from './context.ts';
+import { isFinal, messageOf, propertiesOf } from './errors.ts';
+import type { Attempts } from './run-state.ts';
+
+const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs: 3_600_000, jitter: 0.25 } as const;
+const TIMEOUT_MAX_MS = 86_400_000;
+const DELAY_MAX_MS = 2 ** 31 - 1;
+export const SKIPPED = 'step-skipped';
+/** A task's error loses its class, so this code carries the news that the step has declared its failure. */
+export const DECLARED = 'step-declared';
+
+export function marked(error: unknown): unknown {
+  const { retryable, stack } = propertiesOf(error);
+  if (retryable !== false || !isFinal(error)) return error;
+  return Object.assign(new NonRetryableError(messageOf(error), { cause: error }), { code: DECLARED, stack });
+}
+
+/** Ends a task without failing its step. */
+export function skipped(why: string): Error {
+  return Object.assign(new NonRetryableError(why), { code: SKIPPED });
+}
+
+/** @param earlier  the attempts of tasks before this one */
+export function taskOf(options: StepRetry & Pick<TaskSetting, 'limiter'>, earlier: Attempts) {
+  const { attempts = DEFAULTS.attempts, unavailableMs = DEFAULTS.unavailableMs, timeoutMs } = options;
+  const { delayMs = DEFAULTS.delayMs, maxDelayMs = Math.max(delayMs, DEFAULTS.maxDelayMs) } = options;
+  const whole = (value: number, min = 0, max = Number.MAX_SAFE_INTEGER) =>
+    Math.min(Math.max(Math.ceil(value), min), max);
+  return {
+    timeoutMs: timeoutMs === undefined ? undefined : whole(timeoutMs, 1, TIMEOUT_MAX_MS),
+    limiter: options.limiter,
+    retry: {
+      attempts: whole(attempts - (earlier.attempts ?? 0), 1),
+      delayMs: whole(delayMs, 0, DELAY_MAX_MS),
+      maxDelayMs: whole(maxDelayMs, 0, DELAY_MAX_MS),
+      unavailableMs: whole(unavailableMs),
+      jitter: DEFAULTS.jitter,
+    },
+  } satisfies TaskSetting;
+}

@@ -1,0 +1,58 @@
+/** The events by which a handle cancels a run, retries it, and asks for its result. */
+
+import type { CloudEvent, Delivery } from '../../core/hooks/index.ts';
+import { propertiesOf } from './errors.ts';
+import type { WorkflowRun } from './run-state.ts';
+
+/** The types of the events that `runsOf` sends. */
+export const COMMANDS = {
+  cancel: 'threadkeeper.run.cancel',
+  retry: 'threadkeeper.run.retry',
+  result: 'threadkeeper.run.result',
+} as const;
+
+/** The data of a cancel or a retry. */
+export interface Conditions {
+  readonly status?: WorkflowRun['status'] | undefined;
+  readonly keepRunning?: boolean | undefined;
+  /** The partitions' end offsets when a bulk cancel began. Runs that were started after them are not cancelled. */
+  readonly ends?: Readonly<Record<string, number>> | undefined;
+}
+
+/** The reply to a request for a result. */
+export interface RunOutcome {
+  /** `open`: ask again. `missing`: the key has no run. */
+  readonly status: 'open' | 'missing' | 'done' | 'failed' | 'cancelled';
+  readonly run: number;
+  readonly error?: string | undefined;
+  readonly value?: unknown;
+  /** The outcome is too large for a reply, and is in this entry. */
+  readonly entry?: string;
+}
+
+export function isCommand({ type }: CloudEvent): boolean {
+  return Object.values<string>(COMMANDS).includes(type);
+}
+
+/**
+ * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
+ * The request that follows it has that name in `unless`, so it acts only if the worker does not know the name, as during a rename.
+ * That request needs a worker, so a process that can publish without one adds the former name to `to`.
+ */
+export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
+  const { to, unless } = propertiesOf(event.data);
+  const isOurs = (address: unknown): boolean => {
+    const { pipeline, formerly = pipeline } = propertiesOf(address);
+    return pipelineNames.includes(pipeline) || pipelineNames.includes(formerly);
+  };
+  return replyId === undefined ? isOurs(to) : !isOurs(unless);
+}
+
+export function cancelText(type: string | undefined): string {
+  return `the run was cancelled${type === undefined ? '' : ` by event ${JSON.stringify(type)}`}`;
+}
+
+/** A topic in memory has no records, and so no timestamps. */
+export function storedAtMsOf({ timeMs, event }: Delivery, nowMs: number): number {
+  return Math.min(nowMs, timeMs ?? (Date.parse(event.time ?? '') || nowMs));
+}

@@ -1,0 +1,23 @@
+/** Warnings about runs. An outage fails many runs in the same way, so each kind is logged only now and then. */
+
+import type { HandlerContext } from '../../core/hooks/index.ts';
+import { propertiesOf } from './errors.ts';
+
+const WARN_EVERY_MS = 10_000;
+const WARN_KINDS_MAX = 1000;
+
+export type WarnOfKey = (key: string | null, kind: string, text: string, error?: unknown) => void;
+
+export function warningsOf({ clock, log }: Pick<HandlerContext, 'clock' | 'log'>): WarnOfKey {
+  /** By kind: the elapsed time of the last warning, and how many were left out since. */
+  const warned = new Map<string, { readonly atMs: number; more: number }>();
+  return (key, kind, text, error) => {
+    const last = warned.get(kind);
+    if (last !== undefined && clock.elapsedMs() - last.atMs < WARN_EVERY_MS) return void last.more++;
+    if (warned.size >= WARN_KINDS_MAX) warned.clear();
+    warned.set(kind, { atMs: clock.elapsedMs(), more: 0 });
+    const more = last?.more ? ` (and ${last.more} more like this)` : '';
+    const { stack } = propertiesOf(error);
+    log.warn(`run ${JSON.stringify(key)}: ${text}${more}`, typeof stack === 'string' ? stack : undefined);
+  };
+}

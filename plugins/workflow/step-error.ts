@@ -1,0 +1,20 @@
+/** The errors that only workflows have. */
+
+import { errorOf, isFinal, UsageError } from '../runs/errors.ts';
+import { labelOf, type StepRecord } from '../runs/run-state.ts';
+import { StepError } from './context.ts';
+
+/** The workflow may be right, but asks for more than we can do. Its run waits for a redrive, and is not undone. */
+export class UnsupportedError extends UsageError {}
+
+/** Whether the workflow has said that this is final. With a `version`, nothing else fails a run or a step. */
+export function isDeclared(error: unknown): boolean {
+  return error instanceof StepError || isFinal(error);
+}
+
+export function stepErrorOf(record: StepRecord): StepError<string | number> {
+  const { name: step, error, code, cause } = record;
+  const made = new StepError(`${labelOf(record)} failed: ${error}`, { step, code, cause: cause && errorOf(cause) });
+  // Uses the stored stack, because the new error's own stack shows only the replay.
+  return Object.assign(made, record.stack && { stack: `StepError: ${made.message}\nCaused by: ${record.stack}` });
+}
