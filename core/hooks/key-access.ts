@@ -30,6 +30,15 @@ export interface KeyAccess {
   readonly labels: Labels;
 }
 
+/** `waiting`: it has never begun. `begun`: it may have run, and waits to run again. `running`: until `onTask` has its outcome. */
+export type TaskStage = 'waiting' | 'begun' | 'running';
+
+/** What each call of a handler with tasks gets too. */
+export interface TaskAccess {
+  /** How far the key's latest task of this name has come. Without such a task, it is `waiting`. */
+  stageOf(name: string): Promise<TaskStage>;
+}
+
 /** An event without a key never reaches a handler that declares tasks, entries or labels. */
 export type KnownKey<IsDeclared> = [IsDeclared] extends [true] ? { readonly key: string } : unknown;
 

@@ -5,7 +5,7 @@ import type { EntryPage, StoredEntries } from '../../../../../core/events/entrie
 import { RefusedError } from '../../../../../core/events/results/failure.ts';
 import type { KeyChange } from '../../../../../core/events/state/key-record.ts';
 import type { StateChange } from '../../../../../core/events/state/set-state.ts';
-import type { Entries } from '../../../../../core/hooks/key-access.ts';
+import type { Entries, TaskStage } from '../../../../../core/hooks/key-access.ts';
 import { takeTurn } from '../../../../kit/take-turn.ts';
 import { listPages } from '../../../shared/list-pages.ts';
 import type { CallMain, MainCall, MainServices } from './main-calls.ts';
@@ -14,6 +14,7 @@ const GET_ENTRY: MainCall<{ key: string; name: string }, string | null> = { name
 const LIST_ENTRIES: MainCall<EntriesOptions & { key: string; limit: number }, EntryPage<string>> = {
   name: 'entries.list',
 };
+export const TASK_STAGE: MainCall<{ key: string; name: string }, TaskStage> = { name: 'stageOf' };
 /** Completes a `setState` that is large, or goes through a view. Null: `ifState` does not match. */
 export const RESOLVE_CHANGE: MainCall<{ key: string; record: string | null; change: StateChange }, KeyChange | null> = {
   name: 'setState',

@@ -28,12 +28,14 @@ import type { UnfinishedEvent, UnfinishedSelection } from '../../../../../core/e
 import { tenantOf } from '../../../../../core/events/tenants/lane.ts';
 import type { TimelineEntry } from '../../../../../core/events/timeline/entry.ts';
 import { presentEntries } from '../../../../../core/events/timeline/present.ts';
+import type { TaskStage } from '../../../../../core/hooks/key-access.ts';
 import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { instantOf, type Seams } from '../../../shared/seams.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { EntryKeyFinders, HandlerRunner } from '../../base/handler/handler-runner.ts';
+import { TASK_STAGE } from '../../base/handler/key-reads.ts';
 import type { Outcome, StepName } from '../../base/handler/outcome.ts';
 import { StartGate, type StartGateOptions } from '../../base/memory/start-gate.ts';
 import type { SinkCounts, SinkStatus } from '../../base/pipeline-status.ts';
@@ -55,6 +57,7 @@ import type { RequestPeers } from '../../key-features/task-requests/request-peer
 import { StoredReplies } from '../../key-features/task-requests/stored-replies.ts';
 import { TaskRequests } from '../../key-features/task-requests/task-requests.ts';
 import { WITHDRAWALS, withdrawalCheck } from '../../key-features/task-requests/withdrawals.ts';
+import { stageOf } from '../../key-features/tasks/task-stage.ts';
 import { taskCountsOf, taskStatusOf, UNDECLARED } from '../../key-features/tasks/task-status.ts';
 import { Tasks } from '../../key-features/tasks/tasks.ts';
 import { fairnessOf } from '../../key-features/tenants/fairness.ts';
@@ -182,6 +185,7 @@ export class Sink implements IntakeReader {
     const { tasks: sent, main } = runner;
     this.tasks =
       sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main, limiterOf: this.#limiterOf }) : null;
+    main?.serve(TASK_STAGE, ({ key, name }) => store.mirror.whenReady(() => this.stageOf(key, name)));
     const isPaused = (): boolean => this.isPaused;
     this.replies = new StoredReplies({ ...common, isPaused });
     this.requests = this.tasks && new TaskRequests({ ...common, isPaused, tasks: this.tasks, replies: this.replies });
@@ -543,6 +547,10 @@ export class Sink implements IntakeReader {
   /** The committed reply to a request with `onDuplicate`; null if this process knows none. */
   earlierReply(replyId: string): Reply | null {
     return this.intake.store.mirror.attempt(() => this.#duplicates.replyTo(replyId)) ?? null;
+  }
+
+  stageOf(key: string, name: string): TaskStage {
+    return this.tasks === null ? 'waiting' : stageOf(this.tasks, this.intake, key, name);
   }
 
   hasReplied(replyId: string): boolean {

@@ -1,0 +1,23 @@
+/** How far a task has come. A task's start is not stored, so only the process that has its partition can tell. */
+
+import { isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
+import { refRange } from '../../../../../core/events/tasks/task-record.ts';
+import type { TaskStage } from '../../../../../core/hooks/key-access.ts';
+import type { TaskIntake } from './task-records.ts';
+import type { Tasks } from './tasks.ts';
+
+/** Of the key's latest task of this name. One that is not committed yet is `waiting`. */
+export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: string, name: string): TaskStage {
+  const task = intake.store.mirror.read((records) => {
+    const [ref] = records.noteNames({ ...refRange(key, name), limit: 1, reverse: true });
+    return ref === undefined ? null : records.task(ref);
+  });
+  if (task === null || task.status === 'blocked') return 'waiting';
+  // A call that an earlier handler has left behind may still run.
+  const lingers = task.dueMs > 0 && task.lingersMs === task.dueMs;
+  if (lingers || attempts.startOf(task.ref) !== undefined) return 'running';
+  if (task.isAborted) return 'waiting';
+  if (task.status !== 'ready' || outcomes.has(task.ref)) return 'running';
+  const hasRun = task.failure !== undefined || task.isUncertain || attempts.isBusy(task.ref);
+  return hasRun || isLeftover(task, intake.loadOf(task.home)) ? 'begun' : 'waiting';
+}
