@@ -77,7 +77,8 @@ export class Step extends Request {
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
       record.error = messageOf(error);
       if (isLast()) throw skipped(`it is not retried, because its run is ending: ${messageOf(error)}`);
-      warn(`step ${record.name}`, `${label} failed, and is retried: ${messageOf(error)}`, error);
+      if (!asksToWait(error))
+        warn(`step ${record.name}`, `${label} failed, and is retried: ${messageOf(error)}`, error);
       throw error;
     }
   }
@@ -98,7 +99,7 @@ export class Step extends Request {
         })),
       );
     } catch (error) {
-      if (this.#isRetried(record, task, error))
+      if (this.#isRetried(record, task, error) && !asksToWait(error))
         warn(`undo ${record.name}`, `${inside} failed, and is retried: ${messageOf(error)}`, error);
       throw error;
     }
@@ -125,7 +126,7 @@ export class Step extends Request {
   #isRetried(record: StoredStep, { attempt, signal }: TaskContext, error: unknown): boolean {
     const { retryable, unavailable } = propertiesOf(error);
     const hasAttempts = attempt < taskOf(this.options, record.undo ?? record).retry.attempts;
-    return !signal.aborted && (unavailable === true || (retryable !== false && hasAttempts));
+    return !signal.aborted && (unavailable === true || asksToWait(error) || (retryable !== false && hasAttempts));
   }
 }
 
@@ -144,4 +145,8 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.isJob || run.head.undoing);
   if (mayFail || !run.isVersioned) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });
+}
+
+function asksToWait(error: unknown): boolean {
+  return propertiesOf(error).usesAttempt === false;
 }

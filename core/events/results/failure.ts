@@ -28,14 +28,33 @@ export class RefusedError extends NonRetryableError {
   }
 }
 
-/** Throw this from a handler to delay the next attempt by at least `retryAfterMs`. */
+/** The longest wait that uses no attempt. */
+const WAIT_MS_MAX = 366 * 86_400_000;
+
+/**
+ * Throw this from a handler, a task, a job or a step to delay the next attempt by at least `retryAfterMs`, up to an hour.
+ *
+ * With `usesAttempt: false`, the call has not failed, and only waits: for exactly `retryAfterMs`, up to a year. It then runs again as
+ * the same attempt. That pauses no limiter and no tenant.
+ */
 export class RetryLaterError extends Error {
   readonly retryAfterMs: number;
+  /** Set only by `usesAttempt: false`. */
+  declare readonly usesAttempt?: false;
 
-  constructor(message: string, retryAfterMs: number, options?: ErrorOptions) {
+  /** @throws RangeError if a wait that uses no attempt is longer than a year, or is not a number */
+  constructor(
+    message: string,
+    retryAfterMs: number,
+    options?: ErrorOptions & { readonly usesAttempt?: boolean | undefined },
+  ) {
     super(message, options);
     this.name = 'RetryLaterError';
     this.retryAfterMs = retryAfterMs;
+    if (options?.usesAttempt !== false) return;
+    if (typeof retryAfterMs !== 'number' || !(retryAfterMs <= WAIT_MS_MAX))
+      throw new RangeError(`RetryLaterError: expected a wait of up to a year in milliseconds, found ${retryAfterMs}`);
+    this.usesAttempt = false;
   }
 }
 
@@ -76,6 +95,8 @@ export interface Failure {
   readonly retryable: boolean;
   /** The minimum delay before the next attempt. If absent, only the pipeline's retry policy applies. */
   readonly retryAfterMs?: number;
+  /** The call waits for exactly `retryAfterMs`, and then runs again as the same attempt. */
+  readonly usesAttempt?: false;
   /** The stack trace of the error and its causes (see `stackOf`). Absent if no error was thrown. */
   readonly stack?: string | undefined;
   /** It is the handler's own `NonRetryableError`, and not only an error with `retryable: false`. */
@@ -86,7 +107,7 @@ export interface Failure {
   readonly isRateLimited?: true;
 }
 
-/** The longest delay that a handler can request. */
+/** The longest delay that a handler can request before its next attempt. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
 
 /** Never throws, even if a getter of the error does. */
@@ -102,20 +123,27 @@ const UNREADABLE = 'an object that cannot be shown';
 
 function readFailure(error: unknown): Failure {
   const facts = propertiesOf(error);
-  const { retryAfterMs, code } = facts;
+  const { code } = facts;
   const isFinal = error instanceof NonRetryableError || facts.name === 'NonRetryableError';
   return {
     message: messageOf(error),
     retryable: facts.retryable !== false,
     ...(typeof code === 'string' || typeof code === 'number' ? { code } : {}),
     ...(isError(error) ? { stack: stackOf(error) } : {}),
-    ...(typeof retryAfterMs === 'number' && !Number.isNaN(retryAfterMs)
-      ? { retryAfterMs: Math.min(Math.max(0, retryAfterMs), RETRY_AFTER_MS_MAX) }
-      : {}),
+    ...delayIn(facts),
     ...(isFinal && facts.isFromRuntime !== true ? { isDeclared: true } : {}),
     ...(facts.unavailable === true ? { isUnavailable: true } : {}),
     ...(facts.rateLimited === true ? { isRateLimited: true } : {}),
   };
+}
+
+function delayIn({
+  retryAfterMs: ms,
+  usesAttempt,
+}: Readonly<Record<string, unknown>>): Pick<Failure, 'retryAfterMs' | 'usesAttempt'> {
+  if (typeof ms !== 'number' || Number.isNaN(ms)) return {};
+  if (usesAttempt === false) return { retryAfterMs: Math.min(Math.max(0, ms), WAIT_MS_MAX), usesAttempt };
+  return { retryAfterMs: Math.min(Math.max(0, ms), RETRY_AFTER_MS_MAX) };
 }
 
 /** Characters kept of a thrown object that is not an Error. */

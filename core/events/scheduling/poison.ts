@@ -5,7 +5,7 @@
  * failure (their batch threw, their thread died), it is unknown which one caused it: each is tried again alone, and the
  * shared attempt does not count, so that one bad event costs its neighbours nothing. If only one attempt is allowed,
  * nothing is retried, and all are poison. While the handler's target is unavailable, no attempt is used, for up to
- * `unavailableMs`.
+ * `unavailableMs`. A call that asks to wait without using an attempt may do so any number of times.
  */
 
 import { number } from '../../kit/fields.ts';
@@ -47,7 +47,7 @@ export interface Retry {
   readonly atMs: number;
   /** The number of the next attempt. */
   readonly attempt: number;
-  /** False while its target is unavailable. */
+  /** False while its target is unavailable, and for a wait that uses no attempt. */
   readonly isCounted: boolean;
   readonly isAlone: boolean;
   readonly outage: Outage | null;
@@ -95,6 +95,7 @@ export function decideAfterFailure(
     const atMs = nowMs + Math.max(delayMs ?? 0, retryAfterMs);
     return { type: 'retry', atMs, attempt, isCounted: true, isAlone: false, outage };
   };
+  if (failure.usesAttempt === false) return { ...after(0), isCounted: false };
   if (outage !== null && nowMs - outage.sinceMs < (retry.unavailableMs ?? UNAVAILABLE_MS))
     return { ...after(nextDelayMs(outagePolicy(retry), outage.tries, chance)), isCounted: false };
   if (together > 1 && retry.attempts > 1) return { ...after(nextDelayMs(retry, 1, chance)), isAlone: true };

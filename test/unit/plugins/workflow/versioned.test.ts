@@ -1,6 +1,13 @@
 /** Runs with a `version`: what holds them, what undoes them, and the parts that all workflows have. */
 
-import { type CloudEvent, defineHandler, fields, NonRetryableError, number } from '../../../../core/hooks/index.ts';
+import {
+  type CloudEvent,
+  defineHandler,
+  fields,
+  NonRetryableError,
+  number,
+  RetryLaterError,
+} from '../../../../core/hooks/index.ts';
 import {
   defineJob,
   defineWorkflow,
@@ -687,5 +694,19 @@ for (const settings of [{}, OLD, { restart: true }])
       assert.match(log(), /run "k": .*other data. The data of "third" is dropped/);
     },
   );
+
+t('a step with one attempt can wait for days without using it, and a cancel ends that wait', async () => {
+  await open(({ step }) =>
+    step('poll', ({ attempt }) => {
+      calls.push(attempt);
+      throw new RetryLaterError('not yet', 48 * HOUR, { usesAttempt: false });
+    }),
+  );
+  await send('start');
+  await topology.advance(100 * HOUR);
+  assert.equal([calls, await status()], [[1, 1, 1], 'running']);
+  await send('cancel');
+  assert.is(await status(), 'cancelled');
+});
 
 t.run();

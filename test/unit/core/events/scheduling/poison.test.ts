@@ -34,6 +34,19 @@ poison('while the target is away no attempt is used and the pauses grow, until u
   assert.equal(decision({ ...away, outage, nowMs: 60_000 }), { type: 'park' });
 });
 
+poison('a wait that uses no attempt is exact, also in the last attempt and in a batch, up to a year', () => {
+  const YEAR_MS = 365 * 86_400_000;
+  const waitOf = (ms: number) => failureOf(new RetryLaterError('not yet', ms, { usesAttempt: false }));
+  for (const delayMs of [0, 7, YEAR_MS])
+    for (const together of [1, 2])
+      assert.equal(decision({ failure: waitOf(delayMs), attempt: 3, together }), {
+        type: 'retry',
+        delayMs,
+        attempt: 3,
+      });
+  for (const ms of [2 * YEAR_MS, Number.NaN]) assert.throws(() => waitOf(ms), /expected a wait of up to a year/);
+});
+
 poison('a thrown object that is no Error shows its content', () => {
   const thrown: Record<string, unknown> = { code: 'E42', message: 'not allowed', size: 5n };
   thrown.self = thrown;

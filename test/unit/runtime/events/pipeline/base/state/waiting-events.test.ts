@@ -72,6 +72,23 @@ t('a long pause keeps its attempt, its time and its key through a restart, and h
   assert.equal(calls.slice(2), ['busy#2@60000', 'busy#3@120000', ...behind]);
 });
 
+t('a wait that uses no attempt lasts for days and through a restart, and pauses no tenant', async () => {
+  const calls: string[] = [];
+  let waits = 2;
+  const handler = noting(calls, (id) => {
+    if (id === 'early' && waits-- > 0) throw new RetryLaterError('not yet', 30 * DAY_MS, { usesAttempt: false });
+  });
+  const settings = { retry: { attempts: 1 }, limits: { perTenant: { concurrent: 1 } } };
+  const options = { handler, settings };
+  const rig = await HandlerRig.start(options);
+  await rig.publish(['early:acme/a', 'next:acme/a', 'other:acme/b']);
+  await rig.clock.advance(DAY_MS);
+  await rig.restart(options);
+  await rig.clock.advance(60 * DAY_MS);
+  const [once, twice] = [30 * DAY_MS, 60 * DAY_MS];
+  assert.equal(calls, ['early#1@0', 'other#1@0', `early#1@${once}`, `early#1@${twice}`, `next#1@${twice}`]);
+});
+
 t('other keys flow however many events wait behind a parked key; a restart tries it again', async () => {
   const calls: string[] = [];
   const settings = { onPoison: 'park', retry: { attempts: 1 }, setAsideMax: 2 };
