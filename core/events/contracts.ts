@@ -44,6 +44,8 @@ export interface Delivery {
    * 0. It also tells equal redriven events apart.
    */
   readonly outputIndex?: number | undefined;
+  /** Set if an `eager` task may already have run for this event, although its result was not committed: after a crash, for instance. */
+  readonly isUncertain?: true | undefined;
 }
 
 /** A znode change that a handler returns. Missing parents are created. */

@@ -15,6 +15,11 @@ export interface TaskSetting<Data = unknown> {
   readonly retry?: Partial<EventRetryPolicy> | undefined;
   /** The entry of `limiters` that its calls count against. Default: the handler's. */
   readonly limiter?: string | undefined;
+  /**
+   * Lets the task begin before the result that starts it is committed, if a slot is free. If it then ends within milliseconds, its start
+   * and its outcome share one commit. The task must not rely on that result being durable. Default false.
+   */
+  readonly eager?: boolean | undefined;
   /** Sends a request instead of calling `runTask`. The reply is the task's result. */
   readonly request?: TaskRequest | undefined;
   /** Starts nothing. Redrives the dead letter of this task's `staysOpen` request, or discards it if false. Pass no other field. */
@@ -54,7 +59,7 @@ export interface TaskContext<State = unknown> {
   readonly signal: AbortSignal;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** A copy of the key's committed state, from the start of this attempt. */
+  /** A copy of the key's committed state, from the start of this attempt. An `eager` task gets the state of its result. */
   readonly state?: State | undefined;
   /** Reads the key's entries, if the handler declares them. */
   readonly entries: Entries;

@@ -28,7 +28,7 @@ const DATA_MAX = 200 * 1024;
 const CAUSES_MAX = 5;
 const ERROR_TEXT_MAX = 4000;
 
-const NAMES = ['data', 'timeoutMs', 'retry', 'limiter', 'request'];
+const NAMES = ['data', 'timeoutMs', 'retry', 'limiter', 'eager', 'request'];
 const OPTIONS = written({
   limiter: derived(textLike({ expected: 'the name of a limiter', pattern: /^[\w.-]+$/ })),
   timeoutMs: number({ min: 1, max: 86_400_000, otherwise: 1 }),
@@ -81,7 +81,10 @@ export function taskChangesOf(
       return { name, task: null, redrives: setting.redrive };
     const { progress, ...rest } = setting;
     const parsed = parseSetting(at, from === 'setState' ? rest : setting);
-    if (progress === undefined) return { name, task: merged(parsed, identify(name, rest.request)) };
+    if (progress === undefined) {
+      const task = merged(parsed, identify(name, rest.request));
+      return rest.eager === true ? { name, task, isEager: true } : { name, task };
+    }
     const sent = rest.request !== undefined && { request: read(SENT_REQUEST, rest.request, `${at}.request`) };
     const { origin, ...reached } = propertiesOf(progress);
     const task = { ...parsed, ...sent, ...identify(name, undefined), ...parseOrigin(`${at}.progress.origin`, origin) };
@@ -95,7 +98,9 @@ function parseSetting(
 ): Pick<NewTask, 'data' | 'timeoutMs' | 'retry' | 'limiter'> {
   const unknown = Object.keys(setting).find((name) => !NAMES.includes(name) && setting[name] !== undefined);
   if (unknown !== undefined) throw new RefusedError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
-  const { data, timeoutMs, retry = {}, limiter, request } = setting;
+  const { data, timeoutMs, retry = {}, limiter, eager = false, request } = setting;
+  if (typeof eager !== 'boolean') throw new RefusedError(`${at}.eager: expected true or false`);
+  if (request !== undefined && eager) throw new RefusedError(`${at}.eager: a request is sent with its commit`);
   if (request !== undefined && setting.retry !== undefined)
     throw new RefusedError(`${at}.retry: a request is sent once, and the pipeline that replies retries its event`);
   if (request !== undefined && limiter !== undefined)

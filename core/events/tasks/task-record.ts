@@ -57,6 +57,8 @@ export interface TaskChange {
   readonly task: NewTask | null;
   /** The `priority` that the result names. The aborted task's outcome is at least as urgent, because its key waits for it. */
   readonly priority?: number;
+  /** The task may begin before this change is committed. */
+  readonly isEager?: true;
   /** Instead, redrives the dead letter of its request, or discards it if false. */
   readonly redrives?: boolean;
   /** For a task from an export: how far it had come, and the text of its second note. */
