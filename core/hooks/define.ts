@@ -54,6 +54,8 @@ export interface Plugin {
    * refuses such an event, `onFailure` gets it, with `schemaFault`.
    */
   readonly startOn?: string;
+  /** The `file` of its handler's definition, from which worker threads import the plugin. */
+  readonly handlerFile?: string;
   /** Taps hooks. Called once on each thread that loads the plugin. Don't start any work here: use `hooks.start`. */
   apply(host: PluginHost): void;
 }
@@ -155,6 +157,11 @@ export interface HandlerDefinition<
    */
   readonly topic?: Topic;
   /**
+   * Write `import.meta.url` to run it on worker threads. They import this file, and find the definition among its exports by its name.
+   * So export it, and keep your program in another file. Default: a definition that you pass as an object runs on the main thread.
+   */
+  readonly file?: string | { readonly href: string } | undefined;
+  /**
    * How many events with different keys run concurrently on each thread. The configuration can override it. Default 1.
    */
   readonly concurrency?: number;
@@ -216,7 +223,7 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
 
 const HANDLER_OPTIONS = [
   ...['create', 'topic', 'concurrency', 'timeoutMs', 'retry', 'limits', 'limiter', 'priorities'],
-  ...['state', 'failures', 'tasks', 'entries', 'labels', 'view', 'keepHandledMs'],
+  ...['state', 'failures', 'tasks', 'entries', 'labels', 'view', 'keepHandledMs', 'file', 'threads'],
 ];
 
 /** Defines a plugin that provides one handler under the plugin's name. */
@@ -256,7 +263,7 @@ export function defineHandler<
     NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>>,
 ): Plugin {
   const { name, concurrency, state, failures, tasks, entries, labels, view, topic } = definition;
-  const { timeoutMs, retry, limits, limiter, priorities, keepHandledMs } = definition;
+  const { timeoutMs, retry, limits, limiter, priorities, keepHandledMs, file, threads } = definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (view !== undefined && (typeof view?.show !== 'function' || typeof view.store !== 'function'))
@@ -279,10 +286,12 @@ export function defineHandler<
     entries,
     labels,
     view,
-    defaults: { timeoutMs, retry, limits, limiter, priorities },
+    defaults: { timeoutMs, retry, limits, limiter, priorities, threads },
   };
   const reads = topic === undefined ? {} : { readsTopic: typeof topic === 'string' ? topic : topic.name };
-  return { ...pluginOf(definition, HANDLER_OPTIONS, (hooks) => hooks.handler.for(name).tap(() => recipe)), ...reads };
+  const place = file === undefined ? {} : { handlerFile: String(file) };
+  const plugin = pluginOf(definition, HANDLER_OPTIONS, (hooks) => hooks.handler.for(name).tap(() => recipe));
+  return { ...plugin, ...reads, ...place };
 }
 
 /** Defines a plugin that provides one operator under the plugin's name. */

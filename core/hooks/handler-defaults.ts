@@ -11,6 +11,8 @@ interface LimitDefaults {
 
 /** Defaults for a pipeline's `handler` settings. The configuration overrides them, value by value. */
 export interface HandlerDefaults {
+  /** How many worker threads run it. A definition that you pass as an object needs `file` for that. Default 1. */
+  readonly threads?: number | undefined;
   /** Time limit per event, or per batch with `handleBatch`. Default 30 seconds. */
   readonly timeoutMs?: number | undefined;
   /** How failed events are retried. Default: 5 attempts. */

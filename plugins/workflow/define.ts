@@ -5,7 +5,7 @@ import {
   defineHandler,
   type EventInitOf,
   type EventOf,
-  type HandlerDefaults,
+  type HandlerDefinition,
   type Plugin,
   type ReplyInitOf,
   type StandardSchema,
@@ -22,7 +22,9 @@ import { RUN_VIEW } from './view.ts';
 
 export const WEEK_MS = 7 * 86_400_000;
 export const COMMON_OPTIONS =
-  'name topic input startOn keepMs retry concurrency limits limiter priorities options onFailure run'.split(' ');
+  'name topic input startOn keepMs retry concurrency file threads limits limiter priorities options onFailure run'.split(
+    ' ',
+  );
 
 /** The event that starts a run. Its data is the output of `input`, or else of the topic's schema. */
 export type StartEvent<Topic, Input> = [Input] extends [StandardSchema<unknown, infer Data>]
@@ -36,7 +38,7 @@ export type StartData<Topic, Input> = [Input] extends [StandardSchema<infer Data
 
 /** What `defineWorkflow` and `defineJob` both take. */
 export interface RunSettings<Topic extends TopicRef, Options, Input>
-  extends Pick<HandlerDefaults, 'limits' | 'limiter' | 'priorities'> {
+  extends Pick<HandlerDefinition<unknown>, 'file' | 'threads' | 'limits' | 'limiter' | 'priorities'> {
   /** The name of the plugin and its handler. */
   readonly name: string;
   /** A topic from `defineTopic`. Its schema types the event that starts a run, and its `reply` the result. */
@@ -128,7 +130,7 @@ export function pluginOf<Topic extends TopicRef, Options, Input extends Standard
   ofJob?: { readonly timeoutMs: number; readonly keepHandledMs: number },
 ): RunPlugin {
   const { name, topic, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
-  const { concurrency = 100, options, limits, limiter, priorities } = definition;
+  const { concurrency = 100, file, threads, options, limits, limiter, priorities } = definition;
   const fault = faultIn(definition);
   if (fault !== null) throw new TypeError(`${ofJob ? 'job' : 'workflow'} ${name} ${fault}`);
   const typed = typeof topic === 'object' ? topic : undefined;
@@ -152,6 +154,8 @@ export function pluginOf<Topic extends TopicRef, Options, Input extends Standard
     // Only the topic's name, because its schema applies to the start event alone.
     topic: typeof topic === 'object' ? topic.name : (topic ?? name),
     concurrency,
+    file,
+    threads,
     limits,
     limiter,
     priorities,

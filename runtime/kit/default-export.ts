@@ -8,10 +8,14 @@ import { isTypeScript, prepareTypeScript, withWayOut } from './typescript-module
 
 /** @param url  of a file, or the name of a package @throws SyntaxError with file, line and column; what the module throws */
 export async function importDefault(url: string): Promise<unknown> {
+  return withoutWrapper((await importAll(url)).default);
+}
+
+/** All exports of a module. @throws as `importDefault` */
+export async function importAll(url: string): Promise<Readonly<Record<string, unknown>>> {
   if (isTypeScript(url)) await prepareTypeScript(url);
   try {
-    const module: { readonly default?: unknown } = await import(url);
-    return withoutWrapper(module.default);
+    return await import(url);
   } catch (error) {
     const explained = withAliasHint(error) ?? (isTypeScript(url) ? withWayOut(error) : null);
     if (explained !== null) throw explained;

@@ -13,7 +13,7 @@ import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts'
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
-import { stepOf } from '../../events/pipeline/base/config/inline-plugin.ts';
+import { isImportable, stepOf } from '../../events/pipeline/base/config/inline-plugin.ts';
 import {
   type Config,
   definableSettings,
@@ -248,7 +248,7 @@ function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingV
   return {
     ...step,
     ...handlingOf({ ...batchMax, ...given }),
-    threads: given.threads ?? (step.inline === undefined ? 1 : 0),
+    threads: given.threads ?? (isImportable(step) ? 1 : 0),
     concurrency,
     order,
     memoryMiB,
@@ -269,8 +269,9 @@ function handlingOf(given: HandlingValues): HandlingConfig {
 }
 
 function* handlerProblems({ topic, handler, handling }: PipelineConfig): Iterable<Problem> {
-  if (handler?.inline !== undefined && handler.threads > 0) {
-    const expected = '0: a handler that a program defines runs on its main thread (threads need the path of a module)';
+  if (handler !== null && !isImportable(handler) && handler.threads > 0) {
+    const expected =
+      '0: a handler that a program defines runs on its main thread (threads need the path of a module, or file: import.meta.url in its definition)';
     yield { key: 'handler.threads', expected, found: String(handler.threads) };
   }
   if (handling.deadLetter?.topic === topic) {

@@ -9,7 +9,7 @@ import type { Plugin } from '../../../core/hooks/define.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { replicasIn } from '../../ensemble/storage/data-directory.ts';
-import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
+import { hasHandlerFile, isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
 import { importCode, readCode } from '../../events/pipeline/base/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../config/load.ts';
 import { isOfApp, listedHandlers, listFolderOf } from './handler-list.ts';
@@ -17,6 +17,8 @@ import { isOfApp, listedHandlers, listFolderOf } from './handler-list.ts';
 const IDLE_MS = 10_000;
 /** Fewer wake-ups in an idle process. */
 const HEARTBEAT = { heartbeatMs: 1000, heartbeatTimeoutMs: 10_000 };
+/** For a handler that only the rc file names. Its definition may have a `file`, so `threads` is no mistake. */
+const UNKNOWN_FILE = 'file:///';
 
 export interface AppHandler {
   readonly name: string;
@@ -101,7 +103,8 @@ function withIdleThreads(entry: unknown): unknown {
   const pipeline = propertiesOf(entry);
   const handler = propertiesOf(typeof pipeline.handler === 'string' ? { use: pipeline.handler } : pipeline.handler);
   const isTuned = [handler.threads, handler.memoryMiB, handler.idleMs].some((value) => value !== undefined);
-  return typeof handler.use !== 'string' || isTuned ? entry : { ...pipeline, handler: { ...handler, idleMs: IDLE_MS } };
+  const hasThreads = typeof handler.use === 'string' || (isPlugin(handler.use) && hasHandlerFile(handler.use));
+  return hasThreads && !isTuned ? { ...pipeline, handler: { ...handler, idleMs: IDLE_MS } } : entry;
 }
 
 export interface CommandOptions extends LoadOptions {
@@ -116,34 +119,37 @@ export async function commandOptions(file: LoadOptions['file']): Promise<Command
   const { loaded } = await inspectConfig({ ...options, adjust: (found) => (content = found) });
   const folder = listFolderOf(loaded.config.ensemble);
   if (isOfApp(folder)) {
-    const handlers = listedHandlers(folder).map(({ name, topic, file }) => ({
+    const handlers = listedHandlers(folder).map(({ name, topic, file, handlerFile }) => ({
       name,
       topic,
-      use: file ?? standIn(name),
+      use: file ?? standIn(name, handlerFile),
     }));
     return { ...options, adjust: adjustFor(handlers, loaded) };
   }
-  const assumed = handlersNamedIn(content);
-  const handlers = assumed.map((name) => ({ name, topic: name, use: standIn(name) }));
+  const handlers = handlersNamedIn(content);
+  const assumed = handlers.map(({ name }) => name);
   return assumed.length === 0 ? options : { ...options, assumed, adjust: adjustFor(handlers, loaded) };
 }
 
 /** The entries that have settings or a schedule, and no handler. Only an app can complete one that has no topic either. */
-function handlersNamedIn(content: unknown): readonly string[] {
+function handlersNamedIn(content: unknown): readonly AppHandler[] {
   const { pipelines } = propertiesOf(content);
   const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter(isOnlyOptions);
-  return open.some(({ topic }) => topic === undefined)
-    ? open.flatMap(({ name }) => (typeof name === 'string' ? name : []))
-    : [];
+  if (open.every(({ topic }) => topic !== undefined)) return [];
+  return open.flatMap(({ name, handler }) => {
+    const file = propertiesOf(handler).threads === undefined ? null : UNKNOWN_FILE;
+    return typeof name === 'string' ? { name, topic: name, use: standIn(name, file) } : [];
+  });
 }
 
 /** For a handler that only the program has. It accepts all options, and commands never create it. */
-function standIn(name: string): Plugin {
+function standIn(name: string, handlerFile: string | null): Plugin {
   const options = {
     '~standard': { version: 1, vendor: 'threadkeeper', validate: (value: unknown) => ({ value }) },
   } as const;
   const create = (): never => {
     throw new Error(`handler ${name} runs only in its app`);
   };
-  return { name, apply: ({ hooks }) => hooks.handler.for(name).tap(() => ({ options, create })) };
+  const apply: Plugin['apply'] = ({ hooks }) => hooks.handler.for(name).tap(() => ({ options, create }));
+  return handlerFile === null ? { name, apply } : { name, apply, handlerFile };
 }

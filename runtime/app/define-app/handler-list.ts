@@ -7,10 +7,11 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { list, object, optional, text } from '../../../core/kit/fields.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
 import { JOIN_FOLDER } from '../join/join-folder.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
-const LIST = list(object({ name: text(), topic: text(), file: optional(text()) }));
+const LIST = list(object({ name: text(), topic: text(), file: optional(text()), handlerFile: optional(text()) }));
 
 /** With `connect`, only `storeDir` needs to be writable. */
 export function listFolderOf({ connect, storeDir, dataDir }: EnsembleConfig): string {
@@ -22,7 +23,12 @@ export function listHandlers(
   ensemble: EnsembleConfig,
   handlers: readonly { name: string; topic: string; use: unknown }[],
 ): void {
-  const listed = handlers.map(({ name, topic, use }) => ({ name, topic, file: typeof use === 'string' ? use : null }));
+  const listed = handlers.map(({ name, topic, use }) => ({
+    name,
+    topic,
+    file: typeof use === 'string' ? use : null,
+    handlerFile: isPlugin(use) ? use.handlerFile : undefined,
+  }));
   const folder = listFolderOf(ensemble);
   if (ensemble.connect !== null) mkdirSync(join(folder, JOIN_FOLDER), { recursive: true, mode: 0o700 });
   writeFileSync(join(folder, LIST_FILE), JSON.stringify(listed));

@@ -25,6 +25,7 @@ import { type HandlerHost, SlotRunner } from '../handler/slot-runner.ts';
 import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions } from '../plugins/check-options.ts';
+import { threadSourceOf } from '../plugins/handler-file.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
@@ -75,6 +76,8 @@ interface HandlerFactory {
   readonly plugin: string;
   /** With the defaults of its definition. */
   readonly config: HandlerConfig;
+  /** The object by which it finds the threads that were started early. */
+  readonly pool: HandlerConfig;
   /** The defaults that cannot apply, and the schedules that cannot start its runs. */
   readonly warnings: readonly string[];
   /** From the configuration, or else from the plugin. */
@@ -280,6 +283,8 @@ async function checkHandler(
   const startOn = loader.plugins.get(plugin)?.startOn;
   const warnings = [...ignored, ...scheduleWarnings(assemble.config, whole, startOn)];
   const { threads, timeoutMs, memoryMiB } = config;
+  // A guest starts threads before it has loaded any definition.
+  const pool = threads === given.threads ? given : config;
   const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
   const state = recipe.state ?? null;
   const { startTimer = systemTimer, clock } = seams;
@@ -292,7 +297,7 @@ async function checkHandler(
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
       const place = { pipeline, pipelineNames, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
       const services = { log: namedLog(log, `handler ${name}`), watch: context.watch };
-      return poolHost(given, { source, name, options: config.options, ...place }, services);
+      return poolHost(pool, { source: threadSourceOf(source), name, options: config.options, ...place }, services);
     }
     const watches = new HandlerWatches(context.watch, { log: namedLog(log, `handler ${name}`), clock });
     const cache = threadBudget.cacheAccount();
@@ -323,7 +328,8 @@ async function checkHandler(
     const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
     return new SlotRunner({ ...config, ...facts, ...inline, startOn, host, log, contextsOf, startTimer });
   };
-  return { name, plugin, config, warnings, ...facts, view: recipe.view, keepHandledMs: recipe.keepHandledMs, open };
+  const { view, keepHandledMs } = recipe;
+  return { name, plugin, config, pool, warnings, ...facts, view, keepHandledMs, open };
 }
 
 /** A warning if `perKey.concurrent` is above 1 for a handler without tasks, where it has no effect. Otherwise null. */

@@ -9,6 +9,7 @@ import type { HandlerDefaults } from '../../../../../core/hooks/handler-defaults
 import { readSetting } from '../../../../../core/kit/config-problems.ts';
 import type { ConfigProblem } from '../../../../../core/kit/errors.ts';
 import { written } from '../../../../../core/kit/fields.ts';
+import { isImportable } from './inline-plugin.ts';
 import {
   type DefinableValues,
   definableSettings,
@@ -29,13 +30,13 @@ export function withDefaults(
   defaults: HandlerDefaults = {},
   { limiters, isAfterOperators }: HandlerPlace,
 ): { readonly config: HandlerConfig; readonly warnings: readonly string[] } {
-  if (Object.values(defaults).every((value) => value === undefined)) return { config, warnings: [] };
+  const warnings = threadWarnings(config, defaults);
+  if (Object.values(defaults).every((value) => value === undefined)) return { config, warnings };
   const problems: ConfigProblem[] = [];
   const report = { problems, originOf: () => '' };
   const defined = readSetting(written(HANDLER_SETTINGS), { ...defaults, use: 'itself' }, { key: '', report }) ?? {};
-  const warnings = problems.map(({ key, expected, found }) =>
-    ignored(key, `expected ${expected}${found === null ? '' : `, found ${found}`}`),
-  );
+  for (const { key, expected, found } of problems)
+    warnings.push(ignored(key, `expected ${expected}${found === null ? '' : `, found ${found}`}`));
   let values = overlaid<DefinableValues>(defined, config[WRITTEN] ?? {});
   // The configuration's own values have passed both checks.
   if (typeof values.limiter === 'string' && !limiters.includes(values.limiter)) {
@@ -54,7 +55,16 @@ export function withDefaults(
   const edited = Object.entries(config).filter(([name, now]) =>
     loaded.some(([one, was]) => one === name && !isSame(was, now)),
   );
-  return { config: { ...config, ...definableSettings(values), ...Object.fromEntries(edited) }, warnings };
+  // Only the default of 1 gives way. A test topology sets 0, and so does a handler without a file.
+  const threads = config.threads === 1 ? (values.threads ?? 1) : config.threads;
+  return { config: { ...config, threads, ...definableSettings(values), ...Object.fromEntries(edited) }, warnings };
+}
+
+function threadWarnings(config: HandlerConfig, { threads = 0 }: HandlerDefaults): string[] {
+  if (isImportable(config)) return [];
+  const file = config.inline?.handlerFile;
+  if (file !== undefined) return [ignored('file', `expected import.meta.url, found ${JSON.stringify(file)}`)];
+  return threads > 0 ? [ignored('threads', 'add file: import.meta.url, or it runs on the main thread')] : [];
 }
 
 function ignored(key: string, why: string): string {

@@ -6,7 +6,7 @@
 import type { Plugin } from '../../../../../core/hooks/define.ts';
 import type { Handler } from '../../../../../core/hooks/steps.ts';
 import { type Field, type Fields, textLike, type Written, written } from '../../../../../core/kit/fields.ts';
-import { isPlugin } from '../plugins/is-plugin.ts';
+import { hasHandlerFile, isPlugin } from '../plugins/is-plugin.ts';
 
 export interface StepConfig {
   readonly use: string;
@@ -63,6 +63,11 @@ export function stepOf(given: StepValues | null | undefined, functionName = 'han
   if (typeof use === 'string') return { use, options };
   const inline = inlinePlugin(use, functionName);
   return { use: inline.name, options, inline };
+}
+
+/** Whether worker threads can load the step: it has a name or a path, or its definition has `file`. */
+export function isImportable({ inline }: StepConfig): boolean {
+  return inline === undefined || hasHandlerFile(inline);
 }
 
 /** Functions and their plugins: the same function is the same plugin in every configuration that is loaded. */

@@ -95,7 +95,8 @@ export const HANDLER_SETTINGS = {
   /** The handler's own options. */
   options: derived(json()),
   /**
-   * Number of worker threads. 0: the handler runs on the main thread. Default: 1, or 0 for a handler that is defined inline in a program.
+   * Number of worker threads. 0: the handler runs on the main thread. Default: that of its definition, or else 1. A handler that a
+   * program passes as an object has 0, unless its definition has `file`.
    */
   threads: derived(number({ min: 0, max: 64, whole: true })),
   /** How many keys each thread handles at once. `null`: the plugin's own default, or else 1. */
@@ -273,7 +274,7 @@ export function inPlace<Value>(inner: Field<Value>, otherwise: Value): Field<Val
 }
 
 export type DefinableValues = Pick<Written<typeof HANDLER_SETTINGS>, keyof HandlerDefaults>;
-type Settings = Pick<HandlerConfig, keyof HandlerDefaults>;
+type Settings = Pick<HandlerConfig, Exclude<keyof HandlerDefaults, 'threads'>>;
 
 /**
  * What the configuration has written. Definitions are loaded after it is completed, and must tell its values from its defaults.

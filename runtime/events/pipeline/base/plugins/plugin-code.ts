@@ -11,8 +11,21 @@ import { readFileSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import type { Plugin } from '../../../../../core/hooks/define.ts';
 import { importDefault } from '../../../../kit/default-export.ts';
 import { EDIT_QUERY, installHooks } from './module-hooks.ts';
+
+/** Where a plugin came from: everything needed to load it again on another thread. */
+export interface PluginSource {
+  readonly url: string;
+  readonly options: unknown;
+  /** The plugin itself, if a program passed it in its configuration. It stays on the main thread. */
+  readonly inline?: Plugin;
+  /** Set for modules that are specified by path. */
+  readonly code?: PluginCode;
+  /** For the `file` of a definition: the name of the plugin among the module's exports. Default: the default export. */
+  readonly pluginName?: string;
+}
 
 export interface PluginCode {
   /** The address by which the main thread imports the module. */
@@ -88,7 +101,8 @@ export async function importCode({ address, fresh }: PluginCode): Promise<unknow
 export function holdCode({ files }: PluginCode): void {
   if (isHeld) return;
   isHeld = [...files].some(([url, content]) => Buffer.compare(contentOf(url), content) !== 0);
-  if (isHeld) installHooks({ sources: files });
+  // A missing file has no code to hold: under tsx, `./db.js` stands for `./db.ts`.
+  if (isHeld) installHooks({ sources: new Map([...files].filter(([, content]) => content.length > 0)) });
 }
 
 /** All files that plugins were read from, missing ones too: the digest last read, by path. */

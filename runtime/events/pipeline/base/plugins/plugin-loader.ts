@@ -24,18 +24,9 @@ import { logPluginErrors } from '../../../shared/pipeline-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import { builtInUrl } from './built-in.ts';
 import { checkOptions, type OptionsLocation } from './check-options.ts';
+import { importByName } from './handler-file.ts';
 import { isPlugin } from './is-plugin.ts';
-import { holdCode, importCode, type PluginCode, readCode } from './plugin-code.ts';
-
-/** Where a plugin came from: everything needed to load it again on another thread. */
-export interface PluginSource {
-  readonly url: string;
-  readonly options: unknown;
-  /** The plugin itself, if a program passed it in its configuration. It stays on the main thread. */
-  readonly inline?: Plugin;
-  /** Set for modules that are specified by path. */
-  readonly code?: PluginCode;
-}
+import { holdCode, importCode, type PluginSource, readCode } from './plugin-code.ts';
 
 /** A loaded plugin. */
 export interface LoadedPlugin {
@@ -273,10 +264,13 @@ async function importPlugin(specifier: string, source: PluginSource, { place, th
 }
 
 /** A handler thread lives as long as its handler, so it imports by the plain URL, with the code that its pipeline started with. */
-async function importModule({ url, code }: PluginSource, thread: LoaderOptions['thread']): Promise<unknown> {
+async function importModule(
+  { url, code, pluginName }: PluginSource,
+  thread: LoaderOptions['thread'],
+): Promise<unknown> {
   if (code !== undefined && thread === 'main') return await importCode(code);
   if (code !== undefined) holdCode(code);
-  return await importDefault(url);
+  return await (pluginName === undefined ? importDefault(url) : importByName(url, pluginName));
 }
 
 function isConfigured(plugin: Plugin | ConfiguredPlugin): plugin is ConfiguredPlugin {

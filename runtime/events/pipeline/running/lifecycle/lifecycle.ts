@@ -41,7 +41,7 @@ export class Lifecycle {
     const schemas = await schemasOf({ schemas: config.schemas, directory, origin, services });
     await hooks.run('init', info);
     this.#running.checked = checked;
-    const endUnusedPools = startPoolsEarly(checked.pipelines.flatMap(({ config }) => config.handler ?? []));
+    const endUnusedPools = startPoolsEarly(checked.pipelines.flatMap(({ handler }) => handler?.pool ?? []));
     try {
       await services.pauses.load();
       await openTopics(checked, services);
