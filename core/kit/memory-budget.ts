@@ -35,14 +35,12 @@ interface CachedItem {
 }
 
 export class MemoryBudget {
-  readonly limitBytes: number;
-  readonly bytesMax: number;
-  readonly workBytesMax: number;
+  /** It may shrink once the configuration is read. */
+  limitBytes: number;
   workBytes = 0;
   cachedBytes = 0;
   evictions = 0;
   busyAccounts = 0;
-  readonly #cachesBytesMax: number;
   readonly #measure: () => number;
   /** In the order of their last use. */
   readonly #cached = new Set<CachedItem>();
@@ -50,10 +48,19 @@ export class MemoryBudget {
   /** @param measure  returns the share of the limit that is in use, garbage included */
   constructor(limitBytes: number, measure: () => number) {
     this.limitBytes = limitBytes;
-    this.bytesMax = SHARE.all * limitBytes;
-    this.workBytesMax = SHARE.work * limitBytes;
-    this.#cachesBytesMax = Math.min(SHARE.caches * limitBytes, CACHES_BYTES_MAX);
     this.#measure = measure;
+  }
+
+  get bytesMax(): number {
+    return SHARE.all * this.limitBytes;
+  }
+
+  get workBytesMax(): number {
+    return SHARE.work * this.limitBytes;
+  }
+
+  get #cachesBytesMax(): number {
+    return Math.min(SHARE.caches * this.limitBytes, CACHES_BYTES_MAX);
   }
 
   get isUseHigh(): boolean {

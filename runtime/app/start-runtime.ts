@@ -13,6 +13,7 @@ import type { RunningConfig } from '../events/pipeline/base/config/pipeline-conf
 import { monotonicMs } from '../kit/clock.ts';
 import { inEmptyContext } from '../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
+import { limitMemory } from '../kit/thread-memory.ts';
 import { exposuresOf, trustedClientsOf } from './access/exposure.ts';
 import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
 import type { PrepareOptions } from './backup/continuous/prepare.ts';
@@ -129,6 +130,7 @@ export async function openLoaded(
   start: RuntimeOpenOptions['start'],
 ): Promise<OpenedRuntime> {
   setLogFormat(loaded.config.ensemble.logFormat);
+  limitMemory(loaded.config.ensemble.memoryLimitMiB);
   const log = start.log ?? createLog('runtime');
   for (const warning of loaded.warnings) log('warn', warning);
   for (const { message } of exposuresOf(loaded.config.ensemble)) log('warn', message);

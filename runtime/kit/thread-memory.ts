@@ -1,18 +1,22 @@
-/** This thread's memory: its real limit, which is the heap's or the container's, the measured use, and its one budget. */
+/** This thread's memory: its real limit, which is the heap's or the process's, the measured use, and its one budget. */
 
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
-import { resourceLimits } from 'node:worker_threads';
+import { getEnvironmentData, resourceLimits, setEnvironmentData } from 'node:worker_threads';
 import { MemoryBudget } from '../../core/kit/memory-budget.ts';
 import { preciseMs } from './clock.ts';
 
 const MIB = 1 << 20;
 const MEASURE_MS = 10;
-/** Other threads, buffers and code need the rest of a container. */
-const CONTAINER_SHARE = 0.5;
-/** A container may get fuller than a heap, which needs room to collect. */
-const CONTAINER_SLACK = 0.07;
+/** Other threads, buffers and code need the rest of the process's limit. */
+const THREAD_SHARE = 0.5;
+/** A process may get fuller than a heap, which needs room to collect. */
+const PROCESS_SLACK = 0.07;
+/** The system and the platform's agents need the rest of a machine. */
+const MACHINE_SHARE = 0.9;
+/** Threads that start later inherit the setting under this name. */
+const SETTING = 'threadkeeper.memoryLimitMiB';
 
 interface HeapFacts {
   /** NODE_OPTIONS, then the command line. */
@@ -34,15 +38,43 @@ const heapBytes = heapLimitOf({
   workerMiB: resourceLimits?.maxOldGenerationSizeMb,
   reportedBytes: getHeapStatistics().heap_size_limit,
 });
-/** Without a limit, Node.js reports 0, nothing, or 2^64. */
-const constrainedBytes = process.constrainedMemory?.() || Infinity;
-export const containerBytes = constrainedBytes < totalmem() ? constrainedBytes : Infinity;
+
+interface ProcessLimit {
+  readonly of: 'container' | 'machine' | 'memoryLimitMiB';
+  readonly bytes: number;
+}
+
+let limit = systemLimit();
+
+function systemLimit(): ProcessLimit {
+  // Without a limit, Node.js reports 0, nothing, or 2^64.
+  const container = process.constrainedMemory?.() || Infinity;
+  const machine = MACHINE_SHARE * (totalmem() || Infinity);
+  return container < machine ? { of: 'container', bytes: container } : { of: 'machine', bytes: machine };
+}
+
+/** What all threads together may use. */
+export function processBytes(): number {
+  return limit.bytes;
+}
+
+/** Applies `ensemble.memoryLimitMiB` to this thread, and to those that it starts later. It only ever lowers the limit. */
+export function limitMemory(limitMiB: number | null): void {
+  if (limitMiB === null || limitMiB * MIB >= limit.bytes) return;
+  limit = { of: 'memoryLimitMiB', bytes: limitMiB * MIB };
+  threadBudget.limitBytes = threadBytes();
+  setEnvironmentData(SETTING, limitMiB);
+}
+
+function threadBytes(): number {
+  return Math.min(heapBytes, THREAD_SHARE * limit.bytes);
+}
 
 export interface MemoryUse {
   /** From 0 to 1, garbage included. */
   readonly share: number;
   /** Whichever is fuller. */
-  readonly of: 'heap' | 'container';
+  readonly of: 'heap' | ProcessLimit['of'];
   readonly limitBytes: number;
 }
 
@@ -58,19 +90,20 @@ export function memoryUse(): MemoryUse {
 function measure(): MemoryUse {
   let used = 0;
   for (const space of getHeapSpaceStatistics()) if (space.space_name !== 'new_space') used += space.space_used_size;
-  const share = containerUse();
+  const share = processUse();
   return share > used / heapBytes
-    ? { share, of: 'container', limitBytes: containerBytes }
+    ? { share, of: limit.of, limitBytes: limit.bytes }
     : { share: used / heapBytes, of: 'heap', limitBytes: heapBytes };
 }
 
 /** Comparable to a share of the heap. */
-export function containerUse(): number {
-  return containerBytes === Infinity ? 0 : residentBytes() / containerBytes - CONTAINER_SLACK;
+export function processUse(): number {
+  return residentBytes() / limit.bytes - PROCESS_SLACK;
 }
 
 /** Without mapped files, such as Node.js itself: the kernel drops those before it ends a process. */
 function residentBytes(): number {
+  if (process.platform !== 'linux') return process.memoryUsage.rss();
   try {
     return 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'latin1'))?.[1] ?? 0);
   } catch {
@@ -83,7 +116,5 @@ export function workerLimitOf(workerMiB: number): number {
   return heapLimitOf({ flags, workerMiB, reportedBytes: Infinity });
 }
 
-export const threadBudget = new MemoryBudget(
-  Math.min(heapBytes, CONTAINER_SHARE * containerBytes),
-  () => memoryUse().share,
-);
+export const threadBudget = new MemoryBudget(threadBytes(), () => memoryUse().share);
+limitMemory(Number(getEnvironmentData(SETTING)) || null);

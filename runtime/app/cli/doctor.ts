@@ -18,7 +18,7 @@ import {
   statSync,
   writeSync,
 } from 'node:fs';
-import { freemem, totalmem } from 'node:os';
+import { freemem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
@@ -30,6 +30,7 @@ import { readSessionSecret } from '../../ensemble/storage/session-secret.ts';
 import { preciseMs, wallMs } from '../../kit/clock.ts';
 import { ignoresCase } from '../../kit/disk-traits.ts';
 import { spaceAt } from '../../kit/free-space.ts';
+import { limitMemory, processBytes } from '../../kit/thread-memory.ts';
 import { FolderLocation } from '../backup/continuous/folder-location.ts';
 import { isBucket } from '../backup/continuous/open-location.ts';
 import { backupProblem, unfinishedStep } from '../backup/folder.ts';
@@ -82,7 +83,7 @@ async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
   }
   return [
     judgeNode(process.versions.node),
-    judgeMemory(availableBytes(), ensemble.servers.length),
+    judgeMemory(availableBytes(ensemble), ensemble.servers.length),
     judgeFiles(openFilesLimit()),
     judgeClock(nowMs, directories),
     ...ports.map(judgePort),
@@ -128,12 +129,10 @@ function openFilesLimit(): number | null {
   }
 }
 
-/** Memory that this process may still allocate, limited by the machine or its container. */
-function availableBytes(): number {
-  const machine = readMemAvailable() ?? freemem();
-  const limit = process.constrainedMemory();
-  // Without a limit, the system reports one that no machine has.
-  return limit === 0 || limit === undefined || limit > totalmem() ? machine : Math.min(machine, limit);
+/** Memory that this process may still allocate, limited by the machine, its container or the setting. */
+function availableBytes({ memoryLimitMiB }: EnsembleConfig): number {
+  limitMemory(memoryLimitMiB);
+  return Math.min(readMemAvailable() ?? freemem(), processBytes());
 }
 
 /** Unlike free memory, this includes caches that the system can drop. */

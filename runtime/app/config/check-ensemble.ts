@@ -57,7 +57,7 @@ type Key = keyof EnsembleConfig;
 const WITHOUT_REPLICAS: ReadonlySet<string> = new Set<Key>([
   'storeDir',
   ...(['connect', 'connectAuth', 'connectTrusted', 'connectTls', 'name'] as const),
-  ...(['maxFrameBytes', 'logFormat', 'adminPort', 'adminHost', 'metricsPort', 'ui'] as const),
+  ...(['maxFrameBytes', 'memoryLimitMiB', 'logFormat', 'adminPort', 'adminHost', 'metricsPort', 'ui'] as const),
 ]);
 const CLIENT_TLS: ReadonlySet<string> = new Set<Key>([
   ...(['tlsKeyFile', 'tlsCertFile', 'tlsKeyStore', 'tlsKeyPassword', 'tlsCaFile', 'tlsProtocols'] as const),

@@ -25,6 +25,7 @@ import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { createLog, type Log, setLogFormat } from '../../kit/logger.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
+import { limitMemory } from '../../kit/thread-memory.ts';
 import { useOfDirectories } from '../data-directories.ts';
 import { requireFreePorts } from '../ensemble.ts';
 import type { PipelineNames } from '../operations/former-names.ts';
@@ -121,8 +122,9 @@ export class Succession {
 
   /** @throws DataDirectoryError */
   constructor(start: Start, threads: StandbyThreads | null, connectTimeoutMs?: number) {
-    const { inMemory, connect, dataDir, logFormat } = start.loaded.config.ensemble;
+    const { inMemory, connect, dataDir, logFormat, memoryLimitMiB } = start.loaded.config.ensemble;
     setLogFormat(logFormat);
+    limitMemory(memoryLimitMiB);
     this.start = start;
     this.#threads = threads;
     this.#isShared = !inMemory && connect === null;

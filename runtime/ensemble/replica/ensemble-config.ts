@@ -210,6 +210,8 @@ export const SESSION_SETTINGS = {
 };
 
 export const LIMIT_SETTINGS = {
+  /** Memory that this process may use, on a platform that hides its limit, such as Fargate. `null`: the container's or the machine's. */
+  memoryLimitMiB: optional(number({ min: 128, max: INT_MAX, whole: true })),
   /** Maximum request size. */
   maxFrameBytes: zoo('jute.maxbuffer', whole(4096, 64 * 1024 * 1024, 0xfffff), { isProperty: true }),
   /** Maximum connections from one address to one replica. 0: no limit. */

@@ -13,6 +13,7 @@ import { marked } from '../../kit/bus/own-messages.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
+import { limitMemory } from '../../kit/thread-memory.ts';
 import { ReplicaAdmin } from '../admin/replica-admin.ts';
 import { serveLink } from '../net/client-carrier.ts';
 import { type ClientPorts, openClientPorts } from '../net/client-ports.ts';
@@ -62,6 +63,7 @@ function awaitNextBegin(inbox: ThreadInbox): void {
     }
     inbox.hold();
     setLogFormat(message.data.settings.logFormat);
+    limitMemory(message.data.settings.memoryLimitMiB);
     const source = `replica ${message.data.id}`;
     const forward: Log = (level, text, stack) => post({ type: 'log', line: { level, source, text, stack } });
     const log = message.data.settings.forwardsLog ? forward : createLog(source);

@@ -13,7 +13,7 @@ import { HIGH_USE } from '../../../../../core/kit/memory-budget.ts';
 import { preciseMs } from '../../../../kit/clock.ts';
 import { isTight, limitGarbage, watchGarbage } from '../../../../kit/container-garbage.ts';
 import { collectGarbage } from '../../../../kit/large-garbage.ts';
-import { containerBytes, type MemoryUse, memoryUse, threadBudget } from '../../../../kit/thread-memory.ts';
+import { type MemoryUse, memoryUse, threadBudget } from '../../../../kit/thread-memory.ts';
 import type { MemoryStatus } from '../pipeline-status.ts';
 
 /** No pipeline has this name. */
@@ -57,7 +57,7 @@ export class MemoryWatch {
     const use = memoryUse();
     if (use.share > HIGH_USE) this.#writeFile();
     // A busy thread is late for its timers.
-    if (containerBytes < Infinity && isTight(use.share)) limitGarbage();
+    if (isTight(use.share)) limitGarbage();
     return use;
   }
 

@@ -86,7 +86,7 @@ export class StartGate {
     const why = {
       'slow start':
         'the last process may have run out of memory, or was killed. Their number grows while there is room',
-      full: `the ${of} (${mebibytes(limitBytes)}) is nearly full. Give the process more memory, or lower handler.concurrency`,
+      full: `${of === 'memoryLimitMiB' ? of : `the ${of}`} (${mebibytes(limitBytes)}) is nearly full. Give the process more memory, or lower handler.concurrency`,
       budget:
         POOL_SHARE * poolBytes < workBytesMax
           ? 'large states and results fill the memory budget of its threads. To run more, raise handler.memoryMiB'

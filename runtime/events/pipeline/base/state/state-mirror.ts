@@ -47,7 +47,7 @@ const MIB = 1024 * 1024;
 /** When to save. A crash rereads the topic since the last save, but rare saves are cheaper: many changes share one page write. */
 const SAVE = {
   everyMs: 5000,
-  usefulBytes: Math.min(72 * MIB, threadBudget.workBytesMax / 2),
+  usefulBytes: () => Math.min(72 * MIB, threadBudget.workBytesMax / 2),
   atShare: 1 / 3,
   pieceBytes: MIB / 2,
 };
@@ -100,7 +100,7 @@ export class StateMirror {
   readonly #options: MirrorOptions;
   readonly #listener: MirrorListener;
   readonly #closing = sharedAbort();
-  readonly #memory = threadBudget.workAccount(SAVE.usefulBytes, this.#closing.signal);
+  readonly #memory = threadBudget.workAccount(SAVE.usefulBytes(), this.#closing.signal);
   #store: OrderedStore = memoryStore();
   #records: KeyStore;
   #status: 'unopened' | 'absent' | 'loading' | 'ready';
