@@ -82,7 +82,7 @@ t(
     try {
       await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
       assert.is(program.stdout, 'ada left tea\n', program.stderr);
-      assert.is(await program.signal('SIGINT'), 0);
+      assert.is(await program.signal('SIGINT'), null);
     } finally {
       await program.kill9();
     }

@@ -10,7 +10,7 @@ import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-pr
 const t = suite('programs/app-process');
 const directory = makeTemporaryDirectory('app-process');
 /** Commands then see only this file's processes. */
-const env = { TMPDIR: directory.path };
+const env: Record<string, string> = { TMPDIR: directory.path };
 let runs = 0;
 let cwd: string;
 let running: ThreadkeeperProcess | undefined;
@@ -66,6 +66,71 @@ t('SIGTERM finishes the handler, and then ends the process unless it has a liste
   assert.equal([await own.ended, own.stdout], [7, '1\nreplied\n']);
   const again = run(`process.once('SIGTERM', () => process.kill(process.pid, 'SIGTERM'));${SIGNALLED}`);
   assert.equal([await again.ended, again.stdout], [null, '2\nreplied\n']);
+});
+
+t('SIGINT does the same, whether or not the host listens to SIGTERM', async () => {
+  const interrupted = SIGNALLED.replace('SIGTERM', 'SIGINT');
+  const alone = run(`process.on('SIGTERM', () => {});${interrupted}`);
+  assert.equal([await alone.ended, alone.stdout], [null, 'undefined\nreplied\n']);
+  const own = run(`process.once('SIGINT', () => app.stop().then(() => setImmediate(process.exit, 7)));${interrupted}`);
+  assert.equal([await own.ended, own.stdout], [7, '1\nreplied\n']);
+  assert.match(own.stderr, 'SIGINT: calls are served');
+});
+
+t("a second SIGINT ends a stop at once, unless it is npm's echo or the host listens", async () => {
+  const twice = (between: string) => `const app = defineApp({ handlers: [counter('jobs', async () => {
+  process.emit('SIGINT');
+  ${between};
+  process.emit('SIGINT');
+  await new Promise((resolve) => setTimeout(resolve, 100));
+})] });
+await app.request('jobs', job);
+console.log('replied');`;
+  const later = twice('await new Promise((resolve) => setTimeout(resolve, 600))');
+  const outputs = [];
+  for (const code of [twice(''), `process.on('SIGINT', () => {});${later}`, later]) {
+    const one = run(code);
+    outputs.push([await one.ended, one.stdout]);
+  }
+  assert.equal(outputs, [
+    [null, 'replied\n'],
+    [0, 'replied\n'],
+    [null, ''],
+  ]);
+});
+
+t('memory is limited by a small machine, and by the setting on all threads', async () => {
+  const hog = `export default { name: 'hog', create: (_, { cache }) => ({ handle() {
+  let evicted = 0;
+  for (let item = 0; item < 100; item++) cache.hold(String(item), 1 << 20, () => evicted++);
+  return { reply: 100 - evicted };
+} }) };`;
+  writeFileSync(
+    join(cwd, 'hog.mjs'),
+    hog.replace(
+      /default (.*);/s,
+      `default (await import('${import.meta.resolve('threadkeeper/plugin')}')).defineHandler($1);`,
+    ),
+  );
+  const keptMiB = async (ensemble: object): Promise<string> => {
+    const pipelines = [0, 1].map((threads) => ({
+      name: `hog${threads}`,
+      topic: `hog${threads}`,
+      handler: { use: './hog.mjs', threads, memoryMiB: threads ? 1024 : undefined },
+    }));
+    const one = run(`const app = defineApp({ config: ${JSON.stringify({ ensemble, pipelines })} });
+console.log(await app.request('hog0', job), await app.request('hog1', job));
+await app.stop();`);
+    assert.is(await one.ended, 0, one.stderr);
+    return one.stdout;
+  };
+  // Caches get a quarter of a thread's half.
+  assert.is(await keptMiB({ memoryLimitMiB: 640 }), '80 80\n');
+  const small =
+    "import os from 'node:os'; os.totalmem = () => 800 << 20; (await import('node:module')).syncBuiltinESMExports();";
+  writeFileSync(join(cwd, 'small.mjs'), small);
+  env.NODE_OPTIONS = '--import ./small.mjs';
+  assert.match(await keptMiB({}).finally(() => delete env.NODE_OPTIONS), /^90 /);
 });
 
 t(

@@ -10,8 +10,8 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { createLog } from '../../kit/logger.ts';
 import { ConfigConflictError } from '../live-config/config-history.ts';
 import type { AppliedConfig, LiveConfig } from '../live-config/live-config.ts';
+import { isTerminalClosed } from '../terminal.ts';
 import type { FileWatch } from './file-watch.ts';
-import { isTerminalClosed } from './terminal.ts';
 
 const log = createLog('runtime');
 

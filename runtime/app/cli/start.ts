@@ -14,21 +14,18 @@ import {
   type ReadyReport,
   type StartOptions as RuntimeOptions,
 } from '../start-runtime.ts';
+import { ECHO_MS, ignoreOutputErrors, isTerminalClosed, leaveClosedTerminal } from '../terminal.ts';
 import { ExitCode } from './exit-code.ts';
 import type { Ready } from './ready-summary.ts';
 import type { StartOptions } from './start-arguments.ts';
-import { isTerminalClosed, leaveClosedTerminal } from './terminal.ts';
 
 const log = createLog('runtime');
 
 const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
-/** After Ctrl-C a second signal may follow from npm, which receives the first one too. */
-const ECHO_MS = 500;
 
 /** Runs until a signal. @returns the exit code */
 export async function runStart(options: StartOptions, threads: StandbyThreads | null): Promise<number> {
-  // The terminal or the reader of the output may close before the ensemble stops.
-  for (const stream of [process.stdout, process.stderr]) stream.on('error', ignore);
+  ignoreOutputErrors();
   const stopped = stopSignal();
   const waiting = new AbortController();
   void stopped.then(() => waiting.abort());

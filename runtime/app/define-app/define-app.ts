@@ -31,7 +31,7 @@ const FRAMEWORK_COMMAND =
  * Defines your application's runtime. It returns at once, and opens nothing until its first call or `start()`. Evaluated again, it
  * is the same app for its data directory, with the new handlers.
  *
- * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM stops it gracefully.
+ * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM or SIGINT stops it gracefully.
  * @throws TypeError for a handler that is neither a plugin nor a file. Other errors come from the first call.
  */
 export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?: AppConfiguration } = {}): App {

@@ -10,7 +10,7 @@ import { routeOf } from '../operations/table.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { linkTo, RemoteRuntime } from '../remote/remote-runtime.ts';
 import { type AppHost, type AppOptions, apps, type Definition } from './definition.ts';
-import { onSigterm } from './sigterm.ts';
+import { onStopSignal } from './stop-signals.ts';
 
 /** How long a start waits for the worker. The web server should come up without it. */
 const HELLO_MS = 3000;
@@ -43,7 +43,7 @@ class RemoteApp implements AppHost {
   readonly #log: Log;
   #client: WorkerClient | null = null;
   #hello: Promise<unknown> | null = null;
-  #offSigterm = (): void => {};
+  #offSignals = (): void => {};
   #stopping: Promise<boolean> = Promise.resolve(true);
   /** The evaluations up to this number don't start a stopped app by a call. */
   #lastStopped = 0;
@@ -75,7 +75,7 @@ class RemoteApp implements AppHost {
   stop(): Promise<boolean> {
     const client = this.#client;
     [this.#client, this.#hello, this.#lastStopped] = [null, null, apps().evaluations];
-    if (client !== null) this.#stopping = closeWhenIdle(client).finally(this.#offSigterm);
+    if (client !== null) this.#stopping = closeWhenIdle(client).finally(this.#offSignals);
     return this.#stopping;
   }
 
@@ -85,7 +85,7 @@ class RemoteApp implements AppHost {
     if (this.#client === null) {
       this.#client = new WorkerClient(linkTo(remote?.url ?? '', { ...remote, connectTimeoutMs, log }), log);
       if (signals !== false)
-        this.#offSigterm = onSigterm({ windDown() {}, stop: async () => void (await this.stop()) });
+        this.#offSignals = onStopSignal({ windDown() {}, stop: async () => void (await this.stop()) });
     }
     // Also without `start`: only after a read can the link tell the worker's stop from a crash.
     if (this.#hello === null) {

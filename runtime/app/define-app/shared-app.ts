@@ -35,8 +35,8 @@ import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
 import { compareApps, isProduction, missingIn, outlineOf } from './second-app.ts';
 import { Shutdown } from './shutdown.ts';
-import { onSigterm } from './sigterm.ts';
 import { hasEditsSince } from './source-edits.ts';
+import { onStopSignal } from './stop-signals.ts';
 
 const ONE_APP = 'pass all handlers to one defineApp, or give each app its own ensemble.dataDir';
 const IDLE_POLL_MS = 20;
@@ -106,8 +106,8 @@ class SharedApp implements AppHost {
   /** Aborted once a start has asked for a standby. */
   #standby = new AbortController();
   #abandon = new AbortController();
-  #offSigterm: (() => void) | null = null;
-  /** From a SIGTERM to which the host listens too, until `stop`. */
+  #offSignals: (() => void) | null = null;
+  /** From a SIGTERM or SIGINT to which the host listens too, until `stop`. */
   #shutdown: Shutdown | null = null;
   /** What the last stop of an idle runtime has returned, during a shutdown. */
   #rested: boolean | null = null;
@@ -182,8 +182,8 @@ class SharedApp implements AppHost {
     this.#standby = new AbortController();
     this.#membership = null;
     if (this.#shutdown !== null) return;
-    this.#offSigterm?.();
-    this.#offSigterm = null;
+    this.#offSignals?.();
+    this.#offSignals = null;
   }
 
   async #join(definition: Definition): Promise<Membership> {
@@ -191,7 +191,7 @@ class SharedApp implements AppHost {
     const shutdown = this.#shutdown;
     this.#abandon = new AbortController();
     this.#refused.delete(definition);
-    if (signals !== false) this.#offSigterm ??= this.#listen(log);
+    if (signals !== false) this.#offSignals ??= this.#listen(log);
     try {
       const inForce = await loadApp(definition, this.#place);
       if (this.#place.testDir === null) warnOfIgnoredDataDir(definition.options, inForce.loaded);
@@ -218,13 +218,13 @@ class SharedApp implements AppHost {
     const stayStopped = (): void => {
       this.#lastStopped = Number.POSITIVE_INFINITY;
     };
-    return onSigterm({
-      windDown: () => {
+    return onStopSignal({
+      windDown: (signal) => {
         stayStopped();
         if (this.#shutdown !== null || !this.isRunning) return;
         const shutdown = new Shutdown();
         this.#shutdown = shutdown;
-        log('info', 'SIGTERM: calls are served until app.stop()');
+        log('info', `${signal}: calls are served until app.stop()`);
         this.#membership?.then((membership) => this.#windDown(membership, shutdown)).catch(() => {}); // the start has failed
       },
       stop: async () => {

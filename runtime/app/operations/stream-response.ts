@@ -8,7 +8,7 @@ import type { Observable, Subscription } from 'rxjs';
 import { ENDED, type StreamEnd, type StreamItem } from '../../../core/events/streams/stream-reader.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
-import { isShuttingDown } from '../define-app/sigterm.ts';
+import { isShuttingDown } from '../define-app/stop-signals.ts';
 
 const BUFFER_BYTES = 256 << 10;
 /** Proxies close connections that are quiet for a minute, some for 30 s. */
