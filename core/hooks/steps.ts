@@ -370,6 +370,8 @@ export interface Subscription {
     onLeaving(finish: (partition: number) => Promise<void>): void;
     /** Hands one of this member's partitions over to itself. */
     restart(partition: number): void;
+    /** @internal The member joins its group only after this. Call it in the turn in which you subscribe. */
+    holdBack?(until: Promise<void>): void;
     /** @internal From now on, this member gets partitions only if all others give way too. Idempotent. */
     giveWay?(): void;
     /** What the member waits for, or that it has no partitions. Null if neither applies. `status` shows it. */
@@ -518,6 +520,8 @@ export interface BrokerMembership {
    * own tools. Must not throw.
    */
   onCommitted(offsets: ReadonlyMap<number, number>): void;
+  /** @internal Delays the member's join. Called at most once, in the turn of `BrokerGroups.join`. */
+  holdBack?(until: Promise<void>): void;
   /** @internal Asks the broker to assign this member's partitions to others. Called at most once. */
   giveWay?(): void;
   /** Called after the member has left. The subscription's `close` waits for it. */
@@ -590,6 +594,8 @@ export interface ExternalTopic {
   grow?(partitions: number): Promise<void>;
   /** @internal Whether the broker shows this user another topic. Creates nothing, and waits while the broker is unavailable. */
   hasTopic?(name: string, signal: AbortSignal): Promise<boolean>;
+  /** @internal Rejects if an app with another ensemble reads in this group. Does not wait for an unavailable broker. */
+  checkGroup?(group: string, signal: AbortSignal): Promise<void>;
   /** Joins a consumer group. The member closes with the propagator. */
   join(
     group: string,

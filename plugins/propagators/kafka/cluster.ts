@@ -8,7 +8,7 @@
  * rejection an error, with advice on what to do.
  */
 
-import type { Admin } from '@platformatic/kafka';
+import type { Admin, describeGroupsV5 } from '@platformatic/kafka';
 import { type BrokerGroups, backoffMs, isError, type StepContext } from 'threadkeeper/plugin';
 import { callBroker, KafkaClients, kafkaCode, versionFault } from './client.ts';
 import type { Unpacking } from './fetch-response.ts';
@@ -31,7 +31,8 @@ const REFUSALS: Readonly<Record<string, string>> = {
   TOPIC_AUTHORIZATION_FAILED: 'allow the user to read and write the topic, and to create it if it is missing',
   GROUP_AUTHORIZATION_FAILED: 'allow the user to read with this consumer group',
   CLUSTER_AUTHORIZATION_FAILED: 'allow the user idempotent writes',
-  TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 'allow the user transactional ids that begin with threadkeeper',
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED:
+    'allow the user transactional ids that begin with threadkeeper, after any prefix',
   INVALID_TOPIC_EXCEPTION: 'use letters, digits, and . _ - in the name',
   INVALID_REPLICATION_FACTOR: 'set the option replicas to the number of brokers or less',
   INVALID_CONFIG: 'check the option settings',
@@ -72,6 +73,9 @@ export class KafkaRefusal extends Error {
 }
 
 export class KafkaCluster {
+  /** What precedes every name in Kafka. */
+  readonly prefix: string;
+  /** Its name in Kafka. The runtime knows it as `context.topic`. */
   readonly topic: string;
   readonly clients: KafkaClients;
   readonly context: StepContext;
@@ -93,7 +97,8 @@ export class KafkaCluster {
   partitionCount: number | null = null;
 
   constructor(options: KafkaOptions, context: StepContext, { decompress }: Pick<BrokerGroups, 'decompress'>) {
-    this.topic = context.topic;
+    this.prefix = options.prefix ?? '';
+    this.topic = this.prefix + context.topic;
     this.context = context;
     this.unpacking = { decompress, batchBytesMax: options.batchBytesMax };
     this.clients = new KafkaClients(options, context.directory);
@@ -180,6 +185,19 @@ export class KafkaCluster {
     if (found === undefined) throw new Error(`Kafka returned no coordinator for ${transactionalId}`);
     this.#coordinators.set(transactionalId, found.nodeId);
     return found.nodeId;
+  }
+
+  /** A group that does not exist has no members. */
+  async describeGroup(groupId: string) {
+    const [found] = await this.#client.findCoordinator({ keyType: GROUP, keys: [groupId] });
+    const coordinator = found?.nodeId ?? -1;
+    const request: describeGroupsV5.DescribeGroupsRequest = [[groupId], false];
+    const { groups } = await this.call<typeof request, describeGroupsV5.DescribeGroupsResponse>(
+      'DescribeGroups',
+      coordinator,
+      request,
+    );
+    return { coordinator, state: groups[0]?.groupState, members: groups[0]?.members ?? [] };
   }
 
   /**
@@ -294,6 +312,8 @@ interface Wait {
   cause: string | null;
 }
 
+/** The kinds of coordinators. */
+const GROUP = 0;
 const TRANSACTION = 1;
 
 /** The cause of a wait in which nothing has failed. */

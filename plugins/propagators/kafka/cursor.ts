@@ -38,7 +38,7 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
       const left = () => new Map([...next].filter(([partition, offset]) => offset < (end.get(partition) ?? 0)));
       for (let wanted = left(); wanted.size > 0; wanted = left()) {
         for (const read of await fetch(wanted, REST_WAIT_MS, signal)) {
-          const { events } = eventsIn(cluster.topic, read);
+          const { events } = eventsIn(cluster.context.topic, read);
           next.set(read.partition, read.next);
           if (events.length > 0) yield events.map(({ event }) => event);
         }
@@ -64,7 +64,7 @@ export async function* scanFrom(
     const once = async () => await fetchBatches(cluster.call, await cluster.layout(), new Map([[0, next]]), limits);
     for (const read of await cluster.withRetries(WHAT, once, { signal })) {
       next = read.next;
-      yield { events: eventsIn(cluster.topic, read).events, next, end };
+      yield { events: eventsIn(cluster.context.topic, read).events, next, end };
     }
   }
 }

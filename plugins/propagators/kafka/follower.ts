@@ -146,7 +146,7 @@ export class Follower {
   }
 
   #stepOf({ topicId }: TopicLayout, read: ReadBatches): Step {
-    const { topic } = this.#cluster;
+    const { topic } = this.#cluster.context;
     const { partition, next, events } = eventsIn(topic, read);
     const deliveries = events.map(({ offset, event, timeMs }) => {
       return { topic, partition, offset, key: keyOf(event), event, timeMs, topicId };

@@ -3,12 +3,13 @@
  * lag. The group's offsets are in znodes (`BrokerGroups`), and are copied to Kafka for its tools.
  */
 
-import type { Admin, Consumer, describeGroupsV5, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
+import type { Admin, Consumer, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
 import type { BrokerGroups, BrokerMember, ExternalMember, TopicPlace } from 'threadkeeper/plugin';
 import { assignBySubscription, protocolOf } from './assigner.ts';
 import { callBroker } from './client.ts';
 import { type KafkaCluster, leadersOf, RECENT, type TopicLayout } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
+import { clientIdOf, parseClientId, readEnsembleId, refuseOtherApps, USE_PREFIX } from './other-apps.ts';
 import { PartitionReader, SILENT_MS } from './partition-reader.ts';
 import { offsetsAt, offsetsAtPlace } from './reading.ts';
 
@@ -44,6 +45,9 @@ class GroupSupply {
   readonly member: BrokerMember;
   readonly #cluster: KafkaCluster;
   readonly #options: GroupOptions;
+  readonly #groups: BrokerGroups;
+  /** The group's name in Kafka. */
+  readonly #groupId: string;
   readonly #closing = new AbortController();
   readonly #reader: PartitionReader;
   /** Lets the reading loop look for work. */
@@ -58,6 +62,12 @@ class GroupSupply {
   #firstPartitions = 0;
   #assigned: readonly number[] = [];
   #givesWay = false;
+  #ensemble = '';
+  /** It joins only after this. */
+  #heldBack: Promise<void> | null = null;
+  /** Resolves once it is certain that no other app is in the group. Null before the first join. */
+  #admitted: Promise<void> | null = null;
+  #hasWarned = false;
   /** A broker serves a connection's requests one by one, so on the member's own, a rebalance would hold up all reading. */
   readonly #fetcher: Admin;
   /** Null until it has joined. */
@@ -65,7 +75,6 @@ class GroupSupply {
   /** After a failure the member joins with its old id. Otherwise the group would wait until that one's session ends. */
   #memberId: string | null = null;
   #joining: Promise<void> | null = null;
-  readonly #isRestored: boolean;
   #telling: Promise<void> | null = null;
   /** Offsets that are committed, but not copied to Kafka yet. */
   #untold = new Map<number, number>();
@@ -74,11 +83,12 @@ class GroupSupply {
     this.#cluster = cluster;
     this.#options = options;
     this.#fetcher = cluster.clients.admin();
-    this.#isRestored = groups.restore != null;
+    this.#groups = groups;
+    this.#groupId = cluster.prefix + options.group;
     const { group, whenOpen } = options;
     this.member = groups.join({
       broker: () => this.#data,
-      topic: cluster.topic,
+      topic: cluster.context.topic,
       group,
       setElsewhere: async (partitions) => {
         const committed = await this.#withRetries(() => this.#committed(partitions));
@@ -89,6 +99,9 @@ class GroupSupply {
       ends: (partitions) => this.#ends(partitions),
       onCommitted: (offsets) => {
         for (const [partition, offset] of offsets) this.#untold.set(partition, offset);
+      },
+      holdBack: (until) => {
+        this.#heldBack = until;
       },
       giveWay: () => void this.#giveWay().catch((error: unknown) => this.#onFailure(error)),
       onClose: () => this.#close(),
@@ -122,6 +135,8 @@ class GroupSupply {
       this.#removeMembersOf(id).catch(() => {});
     });
     this.#closing.signal.addEventListener('abort', () => stop?.(), { once: true });
+    this.#ensemble = await readEnsembleId(this.#groups);
+    await this.#heldBack;
     await this.#join();
     await Promise.all([this.#read(), this.#keepTelling(), this.#keepWaking()]);
   }
@@ -156,7 +171,8 @@ class GroupSupply {
     if (this.#isRecreated) return first;
     const { from } = this.#options;
     // If the backup is older than the group, the copy of its offsets counts work that the restore has undone.
-    const committed = this.#isRestored && from === 'start' ? [] : await this.#committed(partitions);
+    const committed = this.#groups.restore && from === 'start' ? [] : await this.#committed(partitions);
+    await this.#warnOfEarlierUse(committed);
     const layout = await this.#cluster.layout();
     // A partition without a leader can start at 0 without holding up the others. Other places cannot be guessed.
     const asked = partitions.filter((partition) => from !== 'start' || layout.partitions[partition]?.leader !== -1);
@@ -166,6 +182,46 @@ class GroupSupply {
       from,
     );
     return new Map([...first, ...found, ...committed.map(({ partition, offset }) => [partition, offset] as const)]);
+  }
+
+  /** The ensemble has no offsets for some partitions. That is worth a warning if the group is not new. */
+  async #warnOfEarlierUse(committed: readonly CommittedAtKafka[]): Promise<void> {
+    if (this.#hasWarned) return;
+    const { topic, context } = this.#cluster;
+    const isInherited = committed.some(({ isOurs }) => isOurs);
+    this.#hasWarned = isInherited || (await this.#hasReadAnotherTopic());
+    if (isInherited)
+      context.log.warn(
+        `an app with another ensemble has read topic ${topic} in group ${this.#groupId}, and this one continues with its events and state. That is right after a move to a new ensemble. Otherwise stop this app, and ${USE_PREFIX}`,
+      );
+    else if (this.#hasWarned)
+      context.log.warn(
+        `group ${this.#groupId} begins in topic ${topic}, but has read another topic of this cluster before. If you have changed the option prefix, the events and state under the old names stay there, unhandled`,
+      );
+  }
+
+  async #hasReadAnotherTopic(): Promise<boolean> {
+    const { znodes } = this.#groups;
+    const { cluster, topicId } = await this.#cluster.layout();
+    const directory = `/threadkeeper/brokers/${cluster}`;
+    const place = `groups/${this.#options.group}/${this.#cluster.context.topic}`;
+    const others = (await znodes.children(directory)).filter((id) => id !== topicId);
+    const offsetsIn = async (id: string) => (await znodes.children(`${directory}/${id}/${place}`)).length;
+    return (await offsetsIn(topicId)) === 0 && (await Promise.all(others.map(offsetsIn))).some((count) => count > 0);
+  }
+
+  /** Two apps that start together both find an empty group, so each looks again once it is a member. */
+  async #admit(): Promise<void> {
+    const { signal } = this.#closing;
+    const check = { ...this.#options, groupId: this.#groupId, ensemble: this.#ensemble, signal };
+    try {
+      await this.#withRetries(() => refuseOtherApps(this.#cluster, check));
+    } catch (error) {
+      this.#onFailure(error);
+      this.#closing.abort(error);
+      await this.#leave();
+      throw error;
+    }
   }
 
   #onFailure(error: unknown): void {
@@ -186,7 +242,7 @@ class GroupSupply {
   }
 
   async #joinOnce(): Promise<void> {
-    const { group: groupId, sessionTimeoutMs: sessionTimeout } = this.#options;
+    const { sessionTimeoutMs: sessionTimeout } = this.#options;
     const { topic, clients } = this.#cluster;
     const { signal } = this.#closing;
     if (this.#consumer !== null) {
@@ -198,8 +254,8 @@ class GroupSupply {
     const { neighbours } = this.#cluster.context;
     signal.throwIfAborted();
     const consumer = clients.consumer({
-      ...(neighbours === undefined ? {} : { clientId: clientIdOf(neighbours.ownId) }),
-      groupId,
+      clientId: clientIdOf(neighbours?.ownId, this.#ensemble),
+      groupId: this.#groupId,
       sessionTimeout,
       heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
@@ -215,7 +271,8 @@ class GroupSupply {
       if (this.#consumer !== consumer) return;
       const partitions = assignments.flatMap((one) => (one.topic === topic ? one.partitions : []));
       this.#assigned = partitions;
-      this.member.assign(partitions).catch((error: unknown) => this.#onFailure(error));
+      this.#admitted ??= this.#admit();
+      this.#admitted.then(() => this.member.assign(this.#assigned)).catch((error: unknown) => this.#onFailure(error));
     });
     const joinAgain = (): void => {
       if (this.#consumer === consumer) this.#join('same member').catch((error: unknown) => this.#onFailure(error));
@@ -288,22 +345,16 @@ class GroupSupply {
   async #removeMembersOf(process: string): Promise<void> {
     const consumer = this.#consumer;
     if (consumer === null || consumer.coordinatorId === null) return;
-    const { coordinatorId, groupId } = consumer;
-    const describe: describeGroupsV5.DescribeGroupsRequest = [[groupId], false];
-    const { groups } = await this.#cluster.call<typeof describe, describeGroupsV5.DescribeGroupsResponse>(
-      'DescribeGroups',
-      coordinatorId,
-      describe,
-    );
-    const members = groups
-      .flatMap((group) => group.members)
-      .filter(({ clientId }) => clientId === clientIdOf(process))
+    const { groupId } = consumer;
+    const { coordinator, state, members: all } = await this.#cluster.describeGroup(groupId);
+    const members = all
+      .filter(({ clientId }) => parseClientId(clientId)?.process === process)
       .map(({ memberId }) => ({ memberId, groupInstanceId: null, reason: 'its process has ended' }));
     if (members.length > 0) {
       this.#cluster.context.log.info(`group ${groupId}: ${process} has ended, and its partitions go to others`);
       // Another process may have removed them already.
-      await this.#cluster.call('LeaveGroup', coordinatorId, [groupId, members]).catch(() => {});
-    } else if (groups.every(({ groupState }) => groupState !== 'PreparingRebalance')) return;
+      await this.#cluster.call('LeaveGroup', coordinator, [groupId, members]).catch(() => {});
+    } else if (state !== 'PreparingRebalance') return;
     // Kafka waits for all members before it assigns the partitions, and would notify this one only with its next heartbeat.
     if (this.#consumer === consumer && this.#joining === null) await consumer.joinGroup({});
   }
@@ -362,9 +413,4 @@ class GroupSupply {
     await Promise.all([this.#leave(), this.#fetcher.close().catch(() => {})]);
     this.#options.onClosed();
   }
-}
-
-/** Distinguishes the members of different processes, also in Kafka's tools. */
-function clientIdOf(process: string): string {
-  return `threadkeeper-${process}`;
 }

@@ -45,6 +45,12 @@ export const options = fields({
       tokenFile: optional(text()),
     }),
   ),
+  /** Put before the names of all topics, groups and transactional ids, so that [several apps](apache-kafka.md#several-apps-on-one-cluster) can share a cluster. For example, `staging.`. */
+  prefix: optional(
+    checked(text(), (prefix) =>
+      /^[\w.-]{1,100}$/.test(prefix) ? null : 'expected up to 100 letters, digits and . _ -',
+    ),
+  ),
   /** Create the topic if it does not exist. */
   create: flag(true),
   /** Partitions of a new topic. By default, the brokers' `num.partitions`. */

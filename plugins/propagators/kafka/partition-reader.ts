@@ -100,7 +100,7 @@ export class PartitionReader {
     // What was read from a topic that has been created again since must not count for the new one.
     if (layout.topicId !== this.#cluster.topicId) return;
     for (const read of unpack()) {
-      this.#member.offer(eventsIn(topic, read));
+      this.#member.offer(eventsIn(context.topic, read));
       if (this.#failures.get(read.partition)?.isReported) context.log.info(`${topic}/${read.partition} is read again`);
       this.#failures.delete(read.partition);
     }

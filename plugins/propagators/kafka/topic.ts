@@ -14,11 +14,12 @@ import {
   type TopicCursor,
   type TransactionPart,
 } from 'threadkeeper/plugin';
-import { isUnknownTopic, KafkaCluster, type TopicLayout } from './cluster.ts';
+import { isUnknownTopic, KafkaCluster, KafkaRefusal, type TopicLayout } from './cluster.ts';
 import { openCursor, scanFrom } from './cursor.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
+import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
 import { offsetsAt } from './reading.ts';
 import { StateUndo } from './state-undo.ts';
@@ -77,8 +78,9 @@ class KafkaTopic implements Propagator {
     grow: (partitions) => this.#cluster.addPartitions(partitions),
     hasTopic: async (name, signal) => {
       const cluster = this.#cluster;
-      return await cluster.withRetries('the topic', () => cluster.hasTopic(name), { signal });
+      return await cluster.withRetries('the topic', () => cluster.hasTopic(cluster.prefix + name), { signal });
     },
+    checkGroup: (group, signal) => this.#checkGroup(group, signal),
     // A program may take any number of events before it settles one.
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
@@ -184,6 +186,16 @@ class KafkaTopic implements Propagator {
     await Promise.race([this.#transactions.close(), clock.wait(CLOSE_MS, this.#cluster.signal)]).catch(() => {});
     await this.#followers.close();
     await this.#cluster.close();
+  }
+
+  async #checkGroup(group: string, signal: AbortSignal): Promise<void> {
+    const cluster = this.#cluster;
+    if (cluster.partitionCount === null) return;
+    const check = { ...this.#options, groupId: cluster.prefix + group, ensemble: await readEnsembleId(this.#groups) };
+    await refuseOtherApps(cluster, { ...check, signal }).catch((error: unknown) => {
+      // A start does not wait for the brokers. The member checks again once it has joined.
+      if (error instanceof KafkaRefusal) throw error;
+    });
   }
 
   #join(options: Pick<GroupOptions, 'group' | 'from'> & Partial<GroupOptions>): ExternalMember {

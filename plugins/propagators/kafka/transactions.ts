@@ -152,7 +152,8 @@ export class KafkaTransactions {
   }
 
   #prefixOf(process: string): string {
-    return `threadkeeper-${process}-${this.#cluster.topic}-`;
+    const { prefix, context } = this.#cluster;
+    return `${prefix}threadkeeper-${process}-${context.topic}-`;
   }
 
   async #keepLooking(): Promise<void> {

@@ -99,8 +99,8 @@ export class StoredTopics {
   }
 
   /** Where a topic on Kafka begins and ends. @returns null if it does not exist, or if no propagator leads there */
-  rangeOnKafka(name: string): Promise<(TopicEnds & { readonly starts: readonly number[] }) | null> {
-    return this.#askKafka(name, async (admin) => {
+  rangeOnKafka(topic: string): Promise<(TopicEnds & { readonly starts: readonly number[] }) | null> {
+    return this.#askKafka(topic, async (admin, name) => {
       if (!(await admin.listTopics()).includes(name)) return null;
       const { id: topicId = '', partitions = [] } = (await admin.metadata({ topics: [name] })).topics.get(name) ?? {};
       const offsetsAt = async (timestamp: bigint): Promise<number[]> => {
@@ -110,29 +110,30 @@ export class StoredTopics {
         );
         return found.sort((a, b) => a.partitionIndex - b.partitionIndex).map(({ offset }) => Number(offset));
       };
-      return { topic: name, topicId, starts: await offsetsAt(EARLIEST), ends: await offsetsAt(LATEST) };
+      return { topic, topicId, starts: await offsetsAt(EARLIEST), ends: await offsetsAt(LATEST) };
     });
   }
 
   /** Whether a group that the user may see has offsets in this topic. */
-  async hasGroupOnKafka(name: string): Promise<boolean> {
-    const found = await this.#askKafka(name, async (admin) => {
+  async hasGroupOnKafka(topic: string): Promise<boolean> {
+    const topics = await this.#askKafka(topic, async (admin, name) => {
       const groups = [...(await admin.listGroups()).keys()];
-      return groups.length === 0 ? [] : await admin.listConsumerGroupOffsets({ groups });
+      const found = groups.length === 0 ? [] : await admin.listConsumerGroupOffsets({ groups });
+      return found.flatMap((group) => group.topics).filter((one) => one.name === name);
     });
-    const topics = (found ?? []).flatMap((group) => group.topics).filter((topic) => topic.name === name);
-    return topics.some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset >= 0n));
+    return (topics ?? []).some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset >= 0n));
   }
 
-  async #askKafka<Result>(topic: string, ask: (admin: Admin) => Promise<Result>): Promise<Result | null> {
+  /** @param ask  gets the topic's name in Kafka */
+  async #askKafka<Result>(topic: string, ask: (admin: Admin, name: string) => Promise<Result>): Promise<Result | null> {
     const { kafkaFor, signal } = this.#options;
     signal.throwIfAborted();
     const step = kafkaFor(topic);
     if (step === null) return null;
-    const { admin } = await this.#connect(step);
+    const { admin, prefix } = await this.#connect(step);
     try {
       signal.throwIfAborted();
-      return await raceAbort(ask(admin), signal);
+      return await raceAbort(ask(admin, prefix + topic), signal);
     } finally {
       await admin.close();
     }
@@ -145,27 +146,31 @@ export class StoredTopics {
     const recipe = loader.hooks.propagator.recipeOf('kafka');
     invariant(recipe !== null, 'kafka is a built-in propagator', {});
     const checked = await checkOptions(recipe, step.options, { origin: 'configuration', key: 'propagator.options' });
-    const options = { ...(checked as ConstructorParameters<typeof KafkaClients>[0]), create: false };
+    const options = {
+      ...(checked as ConstructorParameters<typeof KafkaClients>[0] & { prefix: string | null }),
+      create: false,
+    };
     const { KafkaClients } = await (await import('../../events/move/kafka-topic.ts')).loadKafkaClient();
-    return { recipe, options, admin: new KafkaClients(options, directory).admin() };
+    return { recipe, options, prefix: options.prefix ?? '', admin: new KafkaClients(options, directory).admin() };
   }
 
-  async #onKafka<Result>(name: string, step: StepConfig, act: (topic: StoredTopic) => Promise<Result>) {
+  async #onKafka<Result>(topic: string, step: StepConfig, act: (topic: StoredTopic) => Promise<Result>) {
     const { directory, seams, signal } = this.#options;
-    const { recipe, options, admin } = await this.#connect(step);
+    const { recipe, options, prefix, admin } = await this.#connect(step);
+    const name = prefix + topic;
     let propagator: Propagator | undefined;
     try {
       if (!(await admin.listTopics()).includes(name)) return null;
       const { id: cluster, topics } = await admin.metadata({ topics: [name] });
       const brokerGroups = async () => openBrokerGroups(this.#options.znodes, seams, signal);
-      const context = { pipeline: '', topic: name, directory, ...seams, signal, checkpoint: null, brokerGroups };
+      const context = { pipeline: '', topic, directory, ...seams, signal, checkpoint: null, brokerGroups };
       propagator = await recipe.create(options, context);
       const { external } = propagator;
       const scan = propagator.scan?.bind(propagator);
       const end = await external?.end();
       if (end == null || external === undefined || scan === undefined) throw new Error('Kafka does not respond');
       const broker = `${cluster}/${topics.get(name)?.id}`;
-      const offsetsPath = (group: string): string => `${brokerGroupsPath(broker)}/${group}/${name}`;
+      const offsetsPath = (group: string): string => `${brokerGroupsPath(broker)}/${group}/${topic}`;
       return await act({
         partitions: end.offsets.length,
         offsetsPath,
@@ -174,9 +179,9 @@ export class StoredTopics {
         deleteGroup: async (group) => {
           // Kafka has a copy of the offsets, where a new group of this name would start.
           const partitions = end.offsets.map((_, partition) => partition);
-          if ((await admin.listGroups()).has(group))
+          if ((await admin.listGroups()).has(prefix + group))
             await admin.deleteConsumerGroupOffsets({
-              groupId: group,
+              groupId: prefix + group,
               topics: [{ name, partitionIndexes: partitions }],
             });
           await this.znodes.removeTree(`${brokerGroupsPath(broker)}/${group}`);

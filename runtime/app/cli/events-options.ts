@@ -101,7 +101,7 @@ function declareProduce(events: Command, run: RunCommand): void {
 
 function declareMove(events: Command, run: RunCommand): void {
   const address =
-    'kafka://HOST:PORT[,HOST:PORT...][/TOPIC], or kafkas:// for TLS; USER:PASSWORD@ before the host, for SASL; at the end ?sasl=MECHANISM, and tokenFile, ca, cert or key=PATH, joined by &';
+    'kafka://HOST:PORT[,HOST:PORT...][/TOPIC], or kafkas:// for TLS; USER:PASSWORD@ before the host, for SASL; at the end ?prefix=TEXT, sasl=MECHANISM, and tokenFile, ca, cert or key=PATH, joined by &';
   askingCommand(
     events,
     'move',

@@ -358,6 +358,6 @@ function wasClosed(move: TopicMove | undefined): boolean {
   return move !== undefined && isLogStale(move) && move.step !== 'switched';
 }
 
-function shown({ options: { brokers, tls } }: KafkaAddress): string {
-  return `${tls === undefined ? 'kafka' : 'kafkas'}://${brokers.join(',')}`;
+function shown({ options: { brokers, prefix, tls } }: KafkaAddress): string {
+  return `${tls === undefined ? 'kafka' : 'kafkas'}://${brokers.join(',')}${prefix ? `?prefix=${prefix}` : ''}`;
 }

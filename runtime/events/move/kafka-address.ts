@@ -1,6 +1,6 @@
 /**
  * Where a topic is in Kafka, as it is typed: `kafka://[USER:PASSWORD@]HOST:PORT[,HOST:PORT…][/TOPIC][?NAME=VALUE&…]`; `kafkas://`
- * for TLS. The names are `sasl` for the mechanism, and `tokenFile`, `ca`, `cert` and `key` for files.
+ * for TLS. The names are `prefix` as in the propagator, `sasl` for the mechanism, and `tokenFile`, `ca`, `cert` and `key` for files.
  */
 
 import { isAbsolute } from 'node:path';
@@ -14,6 +14,7 @@ export interface KafkaAddress {
   /** Options of the `kafka` propagator. */
   readonly options: {
     readonly brokers: readonly string[];
+    readonly prefix?: string;
     readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
     readonly sasl?: {
       readonly mechanism: (typeof MECHANISMS)[number];
@@ -25,6 +26,7 @@ export interface KafkaAddress {
 }
 
 const ADDRESS = /^kafka(s?):\/\/(?:([^:@/]+):([^@/]*)@)?([^@/?#]+)(?:\/([^/?#]*))?(?:\?(\w+=[^&]+(?:&\w+=[^&]+)*))?$/;
+const PREFIX = /^[\w.-]{1,100}$/;
 const BROKER = /^(?:[\w.-]+|\[[\da-fA-F:.]+\]):\d{1,5}$/;
 
 /** @throws RangeError for anything else */
@@ -34,7 +36,9 @@ export function parseKafkaAddress(text: string): KafkaAddress {
   if (!listed.every((broker) => BROKER.test(broker))) {
     throw new RangeError('expected kafka://HOST:PORT, or kafka://HOST:PORT/TOPIC if the topic has another name there');
   }
-  const { sasl, tokenFile, ...tls } = parseQuery(query);
+  const { prefix, sasl, tokenFile, ...tls } = parseQuery(query);
+  if (prefix !== undefined && !PREFIX.test(prefix))
+    throw new RangeError('expected up to 100 letters, digits and . _ - after prefix=');
   const mechanism = MECHANISMS.find((known) => known === (sasl ?? (tokenFile ? 'OAUTHBEARER' : MECHANISMS[0])));
   if (mechanism === undefined) throw new RangeError(`expected ?sasl= with one of ${MECHANISMS.join(', ')}`);
   if ((mechanism === 'OAUTHBEARER') !== (tokenFile !== undefined)) {
@@ -48,6 +52,7 @@ export function parseKafkaAddress(text: string): KafkaAddress {
     topic: topic === '' ? null : decodeURIComponent(topic),
     options: {
       brokers: listed,
+      ...(prefix === undefined ? {} : { prefix }),
       ...(secure === 's' ? { tls } : {}),
       ...(login === null ? {} : { sasl: { mechanism, ...login } }),
     },
@@ -58,8 +63,9 @@ export function parseKafkaAddress(text: string): KafkaAddress {
 function parseQuery(query = ''): Readonly<Record<string, string>> {
   const entries = [...new URLSearchParams(query.replaceAll('+', '%2B'))];
   for (const [name, value] of entries) {
-    if (name === 'sasl') continue;
-    if (!FILES.includes(name)) throw new RangeError(`expected sasl, ${FILES.join(', ')} after the ?, not ${name}`);
+    if (name === 'sasl' || name === 'prefix') continue;
+    if (!FILES.includes(name))
+      throw new RangeError(`expected prefix, sasl, ${FILES.join(', ')} after the ?, not ${name}`);
     if (!isAbsolute(value)) throw new RangeError(`expected an absolute path after ${name}=`);
   }
   return Object.fromEntries(entries);

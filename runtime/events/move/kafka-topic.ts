@@ -83,7 +83,9 @@ interface KafkaTopicOptions {
 
 export class KafkaTopic implements MoveSide {
   readonly name: string;
+  /** Its name for the propagator, and in Kafka, where it has the prefix. */
   readonly topic: string;
+  readonly topicThere: string;
   /** Kafka's id of the topic in this one of its lives. */
   id = '';
   settings: MoveSide['settings'] = { partitions: 0, retentionMs: null, retentionBytes: null, cleanup: 'delete' };
@@ -92,13 +94,16 @@ export class KafkaTopic implements MoveSide {
   #own: { readonly replicas: number; readonly configs: Readonly<Record<string, string>> } | null = null;
   /** Whether every partition has a leader. */
   #isServed = false;
+  readonly #prefix: string;
+  /** The groups of other programs that read it without the prefix. */
+  readonly #plainGroups = new Set<string>();
   readonly #client: KafkaClient;
   readonly #znodes: EventZnodes;
   readonly #admin: Admin;
   readonly #makeProducer: () => Producer;
 
   constructor({ client, address, topic, znodes }: KafkaTopicOptions) {
-    const { brokers, tls, sasl } = address.options;
+    const { brokers, prefix = '', tls, sasl } = address.options;
     const access = {
       brokers,
       tls: tls === undefined ? null : { ca: null, cert: null, key: null, ...tls },
@@ -109,22 +114,28 @@ export class KafkaTopic implements MoveSide {
     const options = { clientId: 'threadkeeper-move', timeout: TIMEOUT_MS, retries: 3 };
     this.#client = client;
     this.#znodes = znodes;
+    this.#prefix = prefix;
     this.topic = topic;
-    this.name = `topic ${topic} at ${brokers.join(',')}`;
+    this.topicThere = prefix + topic;
+    this.name = `topic ${this.topicThere} at ${brokers.join(',')}`;
     this.#admin = clients.admin(options);
     this.#makeProducer = () =>
-      clients.producer({ ...options, transactionalId: `threadkeeper-move-${topic}`, idempotent: true });
+      clients.producer({ ...options, transactionalId: `${prefix}threadkeeper-move-${topic}`, idempotent: true });
   }
 
   /** Reads its partitions and settings. @returns false if there is no such topic */
   async find(): Promise<boolean> {
     const fault = await this.#client.versionFault(this.#admin);
     if (fault !== null) throw new RangeError(`${this.name}: ${fault}`);
-    if (!(await this.#admin.listTopics()).includes(this.topic)) return false;
-    const found = (await this.#admin.metadata({ topics: [this.topic], forceUpdate: true })).topics.get(this.topic);
+    if (!(await this.#admin.listTopics()).includes(this.topicThere)) return false;
+    const found = (await this.#admin.metadata({ topics: [this.topicThere], forceUpdate: true })).topics.get(
+      this.topicThere,
+    );
     this.id = found?.id ?? '';
     this.#isServed = found?.partitions.every(({ leader }) => leader >= 0) ?? false;
-    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: this.topic, configurationKeys: null } as const];
+    const resources = [
+      { resourceType: TOPIC_RESOURCE, resourceName: this.topicThere, configurationKeys: null } as const,
+    ];
     const [described] = await this.#patiently(() => this.#admin.describeConfigs({ resources }));
     const configs = new Map(described?.configs.map(({ name, value }) => [name, value ?? '']));
     const own = described?.configs.filter(({ configSource }) => configSource === TOPIC_CONFIG) ?? [];
@@ -153,7 +164,7 @@ export class KafkaTopic implements MoveSide {
       'message.timestamp.type': 'CreateTime',
     };
     await this.#admin.createTopics({
-      topics: [this.topic],
+      topics: [this.topicThere],
       partitions,
       replicas: this.#own?.replicas ?? -1,
       configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
@@ -167,8 +178,8 @@ export class KafkaTopic implements MoveSide {
 
   /** Resolves once the brokers no longer list it. */
   async delete(): Promise<void> {
-    await this.#admin.deleteTopics({ topics: [this.topic] });
-    for (let look = 1; (await this.#admin.listTopics()).includes(this.topic); look += 1) {
+    await this.#admin.deleteTopics({ topics: [this.topicThere] });
+    for (let look = 1; (await this.#admin.listTopics()).includes(this.topicThere); look += 1) {
       if (look === VISIBLE_LOOKS) throw new Error(`${this.name} was deleted and is still there: repeat the move`);
       await pause(VISIBLE_EVERY_MS);
     }
@@ -225,7 +236,7 @@ export class KafkaTopic implements MoveSide {
   }
 
   async hasMembers(group: string): Promise<boolean> {
-    const known = (await this.#patiently(() => this.#admin.listGroups())).get(group);
+    const known = (await this.#patiently(() => this.#admin.listGroups())).get(this.#groupThere(group));
     return known !== undefined && known.state !== 'EMPTY' && known.state !== 'DEAD';
   }
 
@@ -244,7 +255,10 @@ export class KafkaTopic implements MoveSide {
         await this.#znodes.ensure(path, encodeOffset({ offset, ahead, member: '', generation: 0 }));
     }
     const partitionOffsets = moved.map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }));
-    await this.#admin.alterConsumerGroupOffsets({ groupId: group, topics: [{ name: this.topic, partitionOffsets }] });
+    await this.#admin.alterConsumerGroupOffsets({
+      groupId: this.#groupThere(group),
+      topics: [{ name: this.topicThere, partitionOffsets }],
+    });
     return null;
   }
 
@@ -256,9 +270,13 @@ export class KafkaTopic implements MoveSide {
     await this.#admin.close();
   }
 
+  #groupThere(group: string): string {
+    return this.#plainGroups.has(group) ? group : this.#prefix + group;
+  }
+
   /** As the propagator names the topic's data. */
   async #broker(): Promise<string> {
-    const { id: cluster } = await this.#admin.metadata({ topics: [this.topic] });
+    const { id: cluster } = await this.#admin.metadata({ topics: [this.topicThere] });
     return `${cluster}/${this.id}`;
   }
 
@@ -266,26 +284,25 @@ export class KafkaTopic implements MoveSide {
   async #committed(): Promise<ReadonlyMap<string, ReadonlyMap<number, ReportedOffset>>> {
     const groups = [...(await this.#admin.listGroups()).keys()];
     const found = groups.length === 0 ? [] : await this.#admin.listConsumerGroupOffsets({ groups });
-    return new Map(
-      found.map(({ groupId, topics }) => {
-        const known = topics.find(({ name }) => name === this.topic)?.partitions ?? [];
-        const told = known.filter(({ committedOffset }) => committedOffset >= 0n);
-        return [
-          groupId,
-          new Map(
-            told.map(({ partitionIndex, committedOffset, metadata }) => {
-              return [partitionIndex, { offset: Number(committedOffset), isOurs: metadata === OURS }];
-            }),
-          ),
-        ];
-      }),
-    );
+    const byGroup = new Map<string, ReadonlyMap<number, ReportedOffset>>();
+    for (const { groupId, topics } of found) {
+      const known = topics.find(({ name }) => name === this.topicThere)?.partitions ?? [];
+      const told = known.filter(({ committedOffset }) => committedOffset >= 0n);
+      const hasPrefix = groupId.startsWith(this.#prefix);
+      if (told.length === 0 || (!hasPrefix && groups.includes(this.#prefix + groupId))) continue;
+      if (!hasPrefix) this.#plainGroups.add(groupId);
+      const offsets = told.map(({ partitionIndex, committedOffset, metadata }) => {
+        return [partitionIndex, { offset: Number(committedOffset), isOurs: metadata === OURS }] as const;
+      });
+      byGroup.set(hasPrefix ? groupId.slice(this.#prefix.length) : groupId, new Map(offsets));
+    }
+    return byGroup;
   }
 
   async #offsetsAt(timestamp: bigint, isolationLevel: 0 | 1 = READ_COMMITTED): Promise<readonly number[]> {
     const length = this.settings.partitions;
     const partitions = Array.from({ length }, (_, partitionIndex) => ({ partitionIndex, timestamp }));
-    const topics = [{ name: this.topic, partitions }];
+    const topics = [{ name: this.topicThere, partitions }];
     const [found] = await this.#patiently(() => this.#admin.listOffsets({ topics, isolationLevel }));
     const offsets = new Map(found?.partitions.map((one) => [one.partitionIndex, Number(one.offset)]));
     return partitions.map(({ partitionIndex }) => offsets.get(partitionIndex) ?? 0);
@@ -302,8 +319,8 @@ export class KafkaTopic implements MoveSide {
     const topics = [{ topicId: this.id, partitions: [asked] }];
     const request: fetchV17.FetchRequest = [FETCH_WAIT_MS, 1, FETCH_BYTES, READ_UNCOMMITTED, 0, -1, topics, [], ''];
     const { responses } = await this.#patiently(async (): Promise<FetchResponse> => {
-      const metadata = await this.#admin.metadata({ topics: [this.topic] });
-      const leader = metadata.topics.get(this.topic)?.partitions[partition]?.leader ?? -1;
+      const metadata = await this.#admin.metadata({ topics: [this.topicThere] });
+      const leader = metadata.topics.get(this.topicThere)?.partitions[partition]?.leader ?? -1;
       return await this.#client.callBroker(this.#admin, 'Fetch', leader, request);
     });
     const unpacking = { decompress: decompressForeign, batchBytesMax: FOREIGN_BYTES_MAX };
@@ -406,7 +423,7 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
     const transaction = this.#transaction ?? (await this.#beginTransaction());
     this.#transaction = null;
     const messages = copied.flatMap(({ partition, records }) =>
-      records.map((placed) => ({ topic: this.topic, partition, ...messageOf(placed) })),
+      records.map((placed) => ({ topic: this.topicThere, partition, ...messageOf(placed) })),
     );
     try {
       const { offsets = [] } = await transaction.send({ messages, acks: -1 });

@@ -4,6 +4,7 @@
  */
 
 import { stateTopicOf } from '../../../../../core/events/operators/state-log.ts';
+import { isReader } from '../../../../../core/events/plan/config-shape.ts';
 import type { EventLogAccess, StepContext } from '../../../../../core/hooks/steps.ts';
 import {
   type CheckedConfig,
@@ -37,6 +38,13 @@ export async function openTopics(
     }
   };
   await openAll(checked.topics);
+  // Before anything is written: the topics may be those of another app.
+  const readers = checked.pipelines.filter(({ config }) => isReader(config) && opened.includes(config.topic));
+  await Promise.all(
+    readers.map(({ config: { topic, storedName } }) =>
+      services.topics.named(topic).propagator.external?.checkGroup?.(storedName, services.closing),
+    ),
+  );
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
   await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state')));
   return opened;
