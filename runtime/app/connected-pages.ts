@@ -4,7 +4,7 @@ import { type HealthCheck, LIVE, pipelineChecks } from '../ensemble/admin/http/h
 import { type HttpServer, openHttpServer } from '../ensemble/admin/http/http-server.ts';
 import { healthPage, type Page, type PageRequest } from '../ensemble/admin/http/pages.ts';
 import { connectedFamilies, formatFamily, PROMETHEUS_CONTENT_TYPE } from '../ensemble/admin/metrics/prometheus.ts';
-import type { PipelinesReport } from '../ensemble/admin/metrics/runtime-report.ts';
+import { NO_PIPELINES, type PipelinesReport } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { type Connection, describeConnection } from './connection.ts';
 
@@ -18,6 +18,19 @@ const CONNECTED: HealthCheck<ProcessView> = {
   problem: ({ connection }) => (connection.server === null ? describeConnection(connection) : null),
 };
 
+/** A rolling deploy stops an old process once a new one is ready, so that one must be able to take partitions (E356). */
+function startCheck(): HealthCheck<ProcessView> {
+  // A reload that loads a store does so in all processes at once, and must not take them all out of service.
+  let hasPassed = false;
+  const problem = ({ pipelines: report }: ProcessView): string | null => {
+    if (report === NO_PIPELINES) return 'the pipelines are starting';
+    const loading = report.pipelines.filter(({ partitions }) => partitions?.loadedShare !== undefined);
+    hasPassed ||= loading.length === 0;
+    return hasPassed ? null : `it is loading the keys of ${loading.map(({ name }) => name).join(', ')}`;
+  };
+  return { name: 'start', problem };
+}
+
 /** @throws the system's error (EADDRINUSE, EACCES …) if a port cannot be opened; then all are closed */
 export async function openConnectedPages(
   { adminPort, metricsPort, adminHost, host: ownHost }: EnsembleConfig,
@@ -27,7 +40,9 @@ export async function openConnectedPages(
   const servers: HttpServer[] = [];
   try {
     if (adminPort !== null) {
-      servers.push(await openHttpServer({ host, port: adminPort, findPage: async (asked) => findPage(view(), asked) }));
+      const started = startCheck();
+      const findPage = async (asked: PageRequest) => adminPage(view(), started, asked);
+      servers.push(await openHttpServer({ host, port: adminPort, findPage }));
     }
     if (metricsPort !== null) {
       const findPage = async (asked: PageRequest) => metricsPage(view(), asked);
@@ -40,11 +55,11 @@ export async function openConnectedPages(
   }
 }
 
-function findPage(view: ProcessView, request: PageRequest): Page | null {
+function adminPage(view: ProcessView, started: HealthCheck<ProcessView>, request: PageRequest): Page | null {
   if (request.method !== 'GET') return null;
   if (request.path === '/livez') return healthPage(view, LIVE, request);
   if (request.path !== '/readyz') return metricsPage(view, request);
-  return healthPage(view, [...LIVE, CONNECTED, ...pipelineChecks(view.pipelines)], request);
+  return healthPage(view, [...LIVE, CONNECTED, started, ...pipelineChecks(view.pipelines)], request);
 }
 
 function metricsPage({ connection, pipelines }: ProcessView, { path, method }: PageRequest): Page | null {

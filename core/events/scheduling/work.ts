@@ -11,6 +11,11 @@ export interface WorkStatus {
   readonly failed: number;
   /** For how long the oldest work at the front of a queue has been due. Null if nothing waits. */
   readonly oldestWaitingMs: number | null;
+  /**
+   * Present if the counts are too low: they lack this many partitions, because their process does not respond, or because they are
+   * moving to another one.
+   */
+  readonly uncountedPartitions?: number;
 }
 
 export const NO_WORK: WorkStatus = Object.freeze({

@@ -26,6 +26,7 @@ import { inspectConfig } from '../config/load.ts';
 import { JoinFolder } from '../join/join-folder.ts';
 import { HELD_UP_MS, JoinedRuntime } from '../join/joined-runtime.ts';
 import { hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
+import { untilLoaded } from '../processes/until-loaded.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
@@ -153,7 +154,11 @@ class SharedApp implements AppHost {
     // A stop that came meanwhile wins.
     if (this.#stops === stops && stopping !== null) [this.#stopping, this.#lastStopped] = [null, 0];
     if (standby === true) this.#standby.abort();
-    return await this.runtimeFor(definition);
+    const runtime = await this.runtimeFor(definition);
+    const membership = await this.#membership;
+    if (membership?.joined.owned?.allProcesses)
+      await untilLoaded(membership.joined.owned.pipelines, membership.succession.log);
+    return runtime;
   }
 
   stop(definition?: Definition): Promise<boolean> {

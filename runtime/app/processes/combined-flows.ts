@@ -1,7 +1,7 @@
 /** Combines the status of the same pipelines in several processes: adds the counts, and names the process that runs each generator. */
 
 import { describeTenant } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
-import { sumWork } from '../../../core/events/scheduling/work.ts';
+import { sumWork, type WorkStatus } from '../../../core/events/scheduling/work.ts';
 import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { generatorStall } from '../../events/pipeline/base/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
@@ -29,18 +29,20 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
   );
   return [...new Set(flows.map(({ name }) => name))].map((name) => {
     const same = flows.filter((flow) => flow.name === name);
+    const work = workOf(same, processes);
     const generators = same.filter(({ generator }) => generator !== 'standby' && generator !== 'no generator');
     return {
       ...sumCounts(same),
       name,
       topic: same[0]?.topic ?? '',
-      work: sumWork(same.map(({ work }) => work)),
+      work,
       oldestMs: largest(same.map(({ oldestMs }) => oldestMs)),
       handlerMs: largest(same.map(callMsOf)),
       state: unique(same.map(({ state }) => state)),
       generator:
         unique(generators.map(({ generator, process }) => `${generator} in ${process}`)) || (same[0]?.generator ?? ''),
       problems: [
+        ...uncountedLines(name, work, processes),
         ...generators.flatMap(({ generator, generatorProblem, process }) =>
           generatorProblem === null ? [] : `${name}: its generator in ${process} is ${generator}: ${generatorProblem}`,
         ),
@@ -54,7 +56,32 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
 /** The status with the `work` of all processes that have responded. */
 export function withAllWork(own: PipelineStatus, processes: readonly ProcessStatus[]): PipelineStatus {
   const same = processes.flatMap(({ report }) => report?.pipelines.find(({ name }) => name === own.name) ?? []);
-  return same.length === 0 ? own : { ...own, work: sumWork(same.map(({ work }) => work)) };
+  return { ...own, work: workOf(same.length === 0 ? [own] : same, processes) };
+}
+
+/**
+ * A frozen process keeps its partitions for a while after it has left the list of processes. So the partitions show what is missing,
+ * unless the topic is in each process's memory, or an older release does not report them.
+ */
+function workOf(flows: readonly PipelineStatus[], processes: readonly ProcessStatus[]): WorkStatus {
+  const work = sumWork(flows.map((flow) => flow.work));
+  const shares = flows.flatMap(({ partitions }) => partitions ?? []);
+  const uncountedPartitions =
+    shares.length === flows.length
+      ? Math.max(...shares.map(({ all }) => all)) - shares.reduce((sum, { own }) => sum + own, 0)
+      : silentIn(processes).length;
+  return uncountedPartitions > 0 ? { ...work, uncountedPartitions } : work;
+}
+
+function uncountedLines(name: string, { uncountedPartitions: count }: WorkStatus, processes: readonly ProcessStatus[]) {
+  if (count === undefined) return [];
+  const silent = silentIn(processes);
+  const cause = silent.length > 0 ? `no response from ${silent.join(', ')}` : 'no process runs them at the moment';
+  return [`${name}: its counts lack ${count} of its partitions: ${cause}`];
+}
+
+function silentIn(processes: readonly ProcessStatus[]): readonly string[] {
+  return processes.flatMap(({ name, report }) => (report === null ? name : []));
 }
 
 /** The time per call of its events or its tasks, whichever is longer. The instant calls between steps would dilute a common mean. */

@@ -58,6 +58,7 @@ export interface RuntimeReport {
     readonly oldestMs: number | null;
     readonly calls: number;
     readonly callsMs: number;
+    readonly partitions?: { readonly loadedShare?: number };
     /** Why it is stalled. */
     readonly stall: { readonly cause: string; readonly detail: string } | null;
   }[];

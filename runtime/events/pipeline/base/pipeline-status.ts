@@ -70,7 +70,7 @@ export interface SinkStatus {
   readonly readAheadProblem?: string;
   /** Why it starts fewer calls than its concurrency allows, for lack of memory. Absent if it does not. */
   readonly memoryProblem?: string;
-  /** Present while this process has no partitions, waits for their previous owner, or pauses because keys move. */
+  /** Present while this process loads its keys before it takes partitions, has none, waits for their previous owner, or pauses because keys move. */
   readonly partitionProblem?: string;
   /** The named limiters that its handler or its tasks have used. Absent until one is used. */
   readonly limiters?: readonly LimiterStatus[];
@@ -172,6 +172,8 @@ export interface PipelineStatus extends SinkStatus {
   readonly callsMs: number;
   /** Handler threads that exited and were replaced. */
   readonly threadRestarts: number;
+  /** @internal Where processes share a topic: the partitions that `work` covers, and all. It has a `loadedShare` until it may take some. */
+  readonly partitions?: { readonly own: number; readonly all: number; readonly loadedShare?: number };
 }
 
 export interface TopicStatus {

@@ -151,6 +151,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
       this.#logNotice();
     },
     restart: (partition) => void this.#handOver(partition),
+    holdBack: (until) => this.#options.holdBack?.(until),
     giveWay: () => this.#giveWay(),
     notice: () => this.#notice,
   };

@@ -3,7 +3,7 @@
  * many deliveries as there are credits.
  *
  * When a partition arrives, the store catches up and its waiting events are restored before any of its deliveries is taken (E82). One that leaves
- * takes everything with it. The intake outlives reloads, with its scheduler and its store: one sink at a time is attached to it. So a
+ * takes everything with it. Beside other processes, it joins the group only once its store is loaded (E356). The intake outlives reloads, with its scheduler and its store: one sink at a time is attached to it. So a
  * new handler neither moves partitions, nor loses an event or a backoff (E38).
  *
  * Credits bound it: at most `inFlightMax` deliveries have uncommitted offsets, plus `setAsideMax` that are parked or delayed.
@@ -43,6 +43,8 @@ import { StoreFeed } from './store-feed.ts';
 const PULLS_PER_TURN = 32;
 /** After a pull has failed. */
 const PULL_AGAIN_MS = 5000;
+/** The store counts as loaded once it catches up within this time, or has tried so often. */
+const CAUGHT_UP = { withinMs: 1000, tries: 5 };
 const MIB = 1024 * 1024;
 /** Whatever `stateMiB` says, a pipeline takes no more of the heap than this. */
 const HEAP_SHARE_MIB = Math.floor(getHeapStatistics().heap_size_limit / 4 / MIB);
@@ -112,6 +114,8 @@ export class Intake {
   readonly guard: CrashGuard | null;
   /** Increases whenever partitions have been loaded. */
   loads = 0;
+  /** Whether it stays out of its group, because its store is not loaded yet. */
+  isHeldBack = false;
   readonly #options: IntakeOptions;
   readonly #marks: EndMarks;
   readonly #sharedHomes: Homes | null;
@@ -134,6 +138,7 @@ export class Intake {
   #pullProblem: string | null = null;
   #onRoom: (() => void) | null = null;
   #onEmptying = (): void => {};
+  #onStarted = (): void => {};
 
   constructor(options: IntakeOptions) {
     const { subscription, store, topic, seams } = options;
@@ -173,6 +178,21 @@ export class Intake {
       },
     });
     this.#sharedHomes = this.#makeHomes();
+    if (store.isShared) subscription.handovers?.holdBack?.(this.#loadBeforeJoining());
+  }
+
+  /** A partition would wait for the load, while its present owner could run it. Never rejects. */
+  async #loadBeforeJoining(): Promise<void> {
+    const { clock } = this.#options.seams;
+    this.isHeldBack = true;
+    await new Promise<void>((resolve) => (this.#onStarted = resolve));
+    // Each read ends where the topic did at its beginning, and the other processes keep writing.
+    for (let tries = 0, tookMs = Infinity; tookMs > CAUGHT_UP.withinMs && tries < CAUGHT_UP.tries; tries += 1) {
+      const beganMs = clock.elapsedMs();
+      await this.store.mirror.catchUp().catch(() => {}); // closed
+      tookMs = clock.elapsedMs() - beganMs;
+    }
+    this.isHeldBack = false;
   }
 
   #makeHomes(): Homes | null {
@@ -223,6 +243,8 @@ export class Intake {
   }
 
   get partitionProblem(): string | null {
+    const percent = Math.floor(100 * (this.store.mirror.loading?.share ?? 0));
+    if (this.isHeldBack) return `this process takes partitions once it has loaded its store of keys (${percent} %)`;
     return this.subscription.handovers?.notice() ?? this.homesHoldUp;
   }
 
@@ -374,6 +396,7 @@ export class Intake {
       if (stop !== undefined) this.#stops.push(stop);
     }
     this.subscription.handovers?.onLeaving((partition) => this.#finish(partition));
+    this.#onStarted();
     void this.#load();
     void this.#pull();
   }

@@ -405,7 +405,16 @@ export class Pipeline {
       ]),
       stall: sink.stall ?? (condition.generator === 'failed' ? failed : held),
       ...this.#counts(),
+      ...this.#partitionCounts(),
     };
+  }
+
+  #partitionCounts(): Pick<PipelineStatus, 'partitions'> {
+    const { intake, topic } = this;
+    if (this.#state === 'closed' || !intake?.store.isShared || !intake.subscription.hasAssignments) return {};
+    const all = topic.propagator.partitionCount() ?? 1;
+    const loading = intake.isHeldBack && { loadedShare: intake.store.mirror.loading?.share ?? 0 };
+    return { partitions: { own: intake.partitions.length, all, ...loading } };
   }
 
   /** The counts of the current stages plus all earlier ones. */

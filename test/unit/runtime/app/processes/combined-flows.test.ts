@@ -1,4 +1,4 @@
-import { combineFlows, combineLags } from '../../../../../runtime/app/processes/combined-flows.ts';
+import { combineFlows, combineLags, withAllWork } from '../../../../../runtime/app/processes/combined-flows.ts';
 import type { ProcessStatus } from '../../../../../runtime/app/processes/process-reports.ts';
 import type { PipelineStatus } from '../../../../../runtime/events/pipeline/base/pipeline-status.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -70,6 +70,24 @@ function processOf(name: string, { flow = {}, lag = null }: Said = {}): ProcessS
 }
 
 const silent: ProcessStatus = { ...processOf('silent'), report: null };
+
+combined('counts say how many partitions they lack, and status names the silent process', () => {
+  const flow = { partitions: { own: 2, all: 6 } };
+  const [one, two, three] = ['one', 'two', 'three'].map((name) => processOf(name, { flow }));
+  assert.ok(one && two && three);
+  const lacking = (processes: readonly ProcessStatus[]) =>
+    withAllWork({ ...ORDERS, ...flow }, processes).work.uncountedPartitions;
+  assert.is(lacking([one, two, three]), undefined);
+  assert.is(lacking([one, two, three, silent]), undefined);
+  assert.is(lacking([one, two, silent]), 2);
+  // A frozen process has left the list, or the ensemble cannot be reached.
+  assert.equal([lacking([one, two]), lacking([])], [2, 4]);
+  // An older release does not report its partitions.
+  assert.equal([lacking([one, processOf('old')]), lacking([one, processOf('old'), silent])], [undefined, 1]);
+  assert.equal(combineFlows([one, two, silent])[0]?.problems, [
+    'orders: its counts lack 2 of its partitions: no response from silent',
+  ]);
+});
 
 combined('counts are added, and the generator is named with its process', () => {
   const runs = processOf('two', { flow: { generator: 'running', generated: 7 } });

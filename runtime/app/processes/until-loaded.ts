@@ -1,0 +1,25 @@
+/**
+ * Lets `app.start()` wait until a new process can take partitions (E356). A server listens only after that call, and a rolling deploy
+ * stops an old process once the new one listens. As everywhere at a start, it does not wait for a broker that is unavailable.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import { monotonicMs } from '../../kit/clock.ts';
+import type { Log } from '../../kit/logger.ts';
+
+const LOOK_MS = 50;
+const STUCK_MS = 10_000;
+
+export async function untilLoaded(pipelines: Pick<Pipelines, 'status'>, log: Log): Promise<void> {
+  let last = { progress: '', atMs: monotonicMs() };
+  for (; ; await pause(LOOK_MS)) {
+    const loading = pipelines.status().pipelines.filter(({ partitions }) => partitions?.loadedShare !== undefined);
+    if (loading.length === 0) return;
+    const progress = loading.map(({ partitions }) => partitions?.loadedShare).join();
+    if (progress !== last.progress) last = { progress, atMs: monotonicMs() };
+    if (monotonicMs() - last.atMs < STUCK_MS) continue;
+    const names = loading.map(({ name }) => name).join(', ');
+    return log('warn', `the app starts, but cannot load the keys of ${names} yet: other processes keep that work`);
+  }
+}
