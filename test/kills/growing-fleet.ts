@@ -1,4 +1,4 @@
-/** Processes of growing-app.ts on one Kafka and one ZooKeeper: Apache's, or an ensemble of ours for both. */
+/** Processes of an app on one Kafka and one ZooKeeper: Apache's, or an ensemble of ours for both. */
 
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,12 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 import type { Tick } from './growing-app.ts';
 
+/** The programs, with the name of their pipeline. */
+const APPS = { growing: 'count', deploy: 'work' } as const;
+
 export interface FleetOptions {
+  /** Default: growing-app.ts. */
+  readonly app?: keyof typeof APPS;
   readonly servers: 'apache' | 'ours';
   readonly partitions: number;
   readonly handler: Readonly<Record<string, unknown>>;
@@ -30,12 +35,12 @@ export class FleetProcess {
   readonly #exited: Promise<unknown>;
   readonly #calls: ((response: { value?: unknown; error?: string }) => void)[] = [];
 
-  constructor(directory: string, config: unknown) {
+  constructor(directory: string, app: string, config: unknown) {
     mkdirSync(directory);
     writeFileSync(join(directory, '.threadkeeperrc.json'), JSON.stringify(config));
     writeFileSync(join(directory, 'steps'), '');
     this.directory = directory;
-    this.#child = fork(new URL('./growing-app.js', import.meta.url), { cwd: directory, silent: true, execArgv: [] });
+    this.#child = fork(new URL(`./${app}-app.js`, import.meta.url), { cwd: directory, silent: true, execArgv: [] });
     this.#child.on('message', (message) => this.#calls[unchecked<{ id: number }>(message).id]?.(unchecked(message)));
     for (const stream of [this.#child.stdout, this.#child.stderr]) stream?.on('data', (text) => (this.output += text));
     this.#exited = once(this.#child, 'exit').then(() => {
@@ -47,7 +52,7 @@ export class FleetProcess {
     return this.#child.pid;
   }
 
-  /** `<key> <number>` for each start of a step. */
+  /** A line for each start of a step or a job. */
   get steps(): readonly string[] {
     return readFileSync(join(this.directory, 'steps'), 'utf8').split('\n').slice(0, -1);
   }
@@ -73,6 +78,7 @@ export class GrowingFleet {
   /** Also those that have ended. */
   readonly all: FleetProcess[] = [];
   brokers = '';
+  #app: keyof typeof APPS = 'growing';
   #config: unknown;
   readonly #directory = makeTemporaryDirectory('growing');
   readonly #stops: (() => Promise<unknown>)[] = [];
@@ -82,7 +88,9 @@ export class GrowingFleet {
     try {
       const connect = `${await fleet.#startServers(options)}/growing`;
       const propagator = { use: 'kafka', options: { brokers: fleet.brokers, partitions: options.partitions } };
-      fleet.#config = { ensemble: { connect }, propagator, pipelines: [{ name: 'count', handler: options.handler }] };
+      fleet.#app = options.app ?? 'growing';
+      const pipelines = [{ name: APPS[fleet.#app], handler: options.handler }];
+      fleet.#config = { ensemble: { connect }, propagator, pipelines };
       return await act(fleet);
     } finally {
       await Promise.all(fleet.all.map((one) => one.end('SIGKILL')));
@@ -100,7 +108,7 @@ export class GrowingFleet {
   }
 
   async add(): Promise<FleetProcess> {
-    const added = new FleetProcess(join(this.#directory.path, `process-${this.all.length}`), this.#config);
+    const added = new FleetProcess(join(this.#directory.path, `process-${this.all.length}`), this.#app, this.#config);
     this.all.push(added);
     await added.call('start');
     return added;

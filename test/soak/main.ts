@@ -7,6 +7,7 @@ import { accountsSoak } from './accounts-soak.ts';
 import { backupSoak } from './backup-soak.ts';
 import { busySoak } from './busy-soak.ts';
 import { clusterSoak } from './cluster/phases.ts';
+import { deploySoak } from './deploy-soak.ts';
 import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
 import { framesSoak } from './frames-soak.ts';
@@ -47,6 +48,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   'workflows-kafka': (options) => workflowsSoak('kafka', options),
   cluster: clusterSoak,
   growing: growingSoak,
+  deploy: deploySoak,
   year: yearSoak,
 };
 

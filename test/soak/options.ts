@@ -27,7 +27,7 @@ export interface SoakOptions {
 
 export class UsageError extends Error {}
 
-const RUNS: Readonly<Record<string, number>> = { 'fan-out': 5000, growing: 2000, year: 100 };
+const RUNS: Readonly<Record<string, number>> = { 'fan-out': 5000, growing: 2000, deploy: 100_000, year: 100 };
 
 export const HELP = `npm run soak -- <name> [options]
 
@@ -116,6 +116,11 @@ export const HELP = `npm run soak -- <name> [options]
   growing        three processes on Apache Kafka and ZooKeeper, through growth from 1 to 4 to 12 partitions, rolling deploys, kills and
                  an erase: each run must count its events once and in order, and only a kill may repeat a step
     --runs N           how many (2000)
+
+  deploy         a rolling deploy of three processes onto empty disks, on Apache Kafka and ZooKeeper: a job may begin again only if
+                 its own process has stopped, and the longest wait of a short job is printed
+    --runs N           jobs that have ended before (100000)
+    --seconds N        how long a long job takes (60)
 
   fan-out        one run calls its children, 10 at a time, through a kill and two deploys that change its code
     --runs N           how many children (5000)
