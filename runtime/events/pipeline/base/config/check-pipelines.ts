@@ -306,7 +306,7 @@ async function checkHandler(
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
     const loaded = { pipeline, handler, state, declares: recipe, clock };
-    return new InlineHost({ loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
+    return new InlineHost({ name, loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
   };
   const facts = {
     concurrency,

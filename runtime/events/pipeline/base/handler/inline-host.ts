@@ -17,6 +17,7 @@ import type { HandlerWatches } from './watches.ts';
 const MESSAGES_PER_TURN = 64;
 
 interface InlineOptions {
+  readonly name?: string;
   readonly loaded: LoadedHandler;
   readonly enter?: EnterContexts | null;
   readonly concurrency: number;

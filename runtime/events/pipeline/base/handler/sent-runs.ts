@@ -17,6 +17,7 @@ export interface ThreadEnd {
 }
 
 interface OpenRun extends Run {
+  readonly key: string;
   readonly runId: number;
   /** How many of its events have come back. */
   back: number;
@@ -28,6 +29,8 @@ const RUN_ID_MAX = 2 ** 30;
 
 export class SentRuns {
   readonly table: SharedTable;
+  /** The keys of its runs. Null: they are not tracked. */
+  readonly keys: Set<string> | null;
   readonly #runs: (OpenRun | null)[] = [];
   readonly #freeRows: number[] = [];
   readonly #rowsMax: number;
@@ -41,7 +44,8 @@ export class SentRuns {
   /** Its one run must have the thread to itself. */
   isExclusive = false;
 
-  constructor(rowsMax: number) {
+  constructor(rowsMax: number, keys: Set<string> | null) {
+    this.keys = keys;
     this.#rowsMax = rowsMax;
     this.table = SharedTable.withRows(rowsMax);
   }
@@ -50,10 +54,16 @@ export class SentRuns {
     return this.runs === this.#rowsMax || this.isExclusive;
   }
 
+  get hasUnstarted(): boolean {
+    return this.runs > 0 && this.#runs.some((run, row) => run !== null && this.table.isWaiting(row, run.runId));
+  }
+
   add({ events, record, ended }: Run): void {
+    const key = events[0]?.delivery.key ?? '';
+    this.keys?.add(key);
     const row = this.#freeRows.pop() ?? this.#runs.length;
     this.#runId = (this.#runId % RUN_ID_MAX) + 1;
-    this.#runs[row] = { events, record, ended, runId: this.#runId, back: 0, release: null };
+    this.#runs[row] = { events, record, ended, key, runId: this.#runId, back: 0, release: null };
     this.table.open(row, this.#runId);
     this.#unsent.push(row);
     this.runs += 1;
@@ -201,6 +211,7 @@ export class SentRuns {
     }
     if (run.back === run.events.length && run.release === null && this.#runs[row] === run) {
       this.#runs[row] = null;
+      this.keys?.delete(run.key);
       this.#freeRows.push(row);
       this.runs -= 1;
       if (this.started > 0) this.started -= 1;

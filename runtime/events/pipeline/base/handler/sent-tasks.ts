@@ -5,10 +5,21 @@ import type { HandlingLimits } from '../../../../../core/events/scheduling/handl
 import { type AttemptEnd, attemptFailure, isSuspect } from '../../../../../core/events/scheduling/task-retry.ts';
 import type { StoredTask } from '../../../../../core/events/tasks/task-record.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
+import { isAfter, type SharedTable } from './shared-table.ts';
 import type { StartTask, TaskCommand, TaskMessage } from './task-calls.ts';
 
 interface TaskThread {
   post(message: TaskMessage): void;
+}
+
+/** Stands for one thread, from its start to its end. */
+interface SharesTable {
+  readonly table: SharedTable;
+}
+
+export interface TaskPlace {
+  readonly thread: TaskThread;
+  readonly sent: SharesTable;
 }
 
 interface SentTasksOptions {
@@ -17,8 +28,8 @@ interface SentTasksOptions {
   readonly limits: HandlingLimits;
   /** Whether the handler runs on the main thread, where closing the runner does not end its calls. */
   readonly isInline: boolean;
-  /** The key's thread; null if that takes no work now. */
-  readonly threadOf: (key: string) => TaskThread | null;
+  /** The thread for a task of the key; null if none takes it now. */
+  readonly placeOf: (key: string, record: string | null) => TaskPlace | null;
   readonly contextsOf: ((event: CloudEvent) => readonly unknown[]) | undefined;
   /** Ends a call that has not reached its thread. */
   readonly onUnsent: (callId: number, end: AttemptEnd) => void;
@@ -32,10 +43,32 @@ interface SentTasksOptions {
  */
 export type OtherCause = 'none' | 'events' | 'suspect' | 'known' | 'load';
 
+type Start = StartTask & { readonly task: StoredTask };
+
+interface SentCall {
+  readonly message: StartTask;
+  readonly isSuspect: boolean;
+  /** Null: it was taken back, and waits for another thread. */
+  place: TaskPlace | null;
+  ticket: number;
+  isAborted: boolean;
+}
+
+/** What one thread has been sent. */
+interface ThreadCalls {
+  /** The number of calls, by key. */
+  readonly keys: Map<string, number>;
+  lastTicket: number;
+}
+
 export class SentTasks {
   readonly options: SentTasksOptions;
   onEnd: (callId: number, end: AttemptEnd) => void = () => {};
-  readonly #calls = new Map<number, { readonly thread: TaskThread; readonly isSuspect: boolean }>();
+  /** Whether no later result has changed the key's record, committed or not. */
+  isLatest: (key: string, record: string | null) => boolean = () => false;
+  readonly #calls = new Map<number, SentCall>();
+  readonly #recalled = new Set<SentCall>();
+  readonly #threads = new WeakMap<SharesTable, ThreadCalls>();
   readonly #unsent = new Map<TaskThread, TaskCommand[]>();
 
   constructor(options: SentTasksOptions) {
@@ -46,24 +79,81 @@ export class SentTasks {
     return this.#calls.size;
   }
 
-  /** @param event  has the task's trace @returns false if the key's thread takes no work now */
-  start(message: StartTask & { readonly task: StoredTask }, event: () => CloudEvent): boolean {
-    const { threadOf, contextsOf } = this.options;
-    const thread = threadOf(message.task.key);
-    if (thread === null) return false;
-    this.#calls.set(message.callId, { thread, isSuspect: isSuspect(message.task) });
-    const { id, name, key, attempt, data, timeoutMs } = message.task;
-    this.#post(thread, {
-      contexts: contextsOf?.(event()),
-      ...message,
-      task: { id, name, key, attempt, data, timeoutMs },
-    });
+  /** @param event  has the task's trace @returns false if no thread takes it now */
+  start(given: Start, event: () => CloudEvent): boolean {
+    const { placeOf, contextsOf } = this.options;
+    this.sendRecalled();
+    const place = placeOf(given.task.key, given.record);
+    if (place === null) return false;
+    const { id, name, key, attempt, data, timeoutMs } = given.task;
+    const message = { contexts: contextsOf?.(event()), ...given, task: { id, name, key, attempt, data, timeoutMs } };
+    const call = { message, isSuspect: isSuspect(given.task), place: null, ticket: 0, isAborted: false };
+    this.#calls.set(given.callId, call);
+    this.#place(call, place);
     return true;
   }
 
   abort(callId: number, reason: string): void {
     const call = this.#calls.get(callId);
-    if (call !== undefined) this.#post(call.thread, { type: 'abort task', callId, reason });
+    if (call === undefined) return;
+    call.isAborted = true;
+    if (call.place !== null) this.#post(call.place.thread, { type: 'abort task', callId, reason });
+    else queueMicrotask(() => this.sendRecalled());
+  }
+
+  keysOn(sent: SharesTable): ReadonlyMap<string, number> {
+    return this.#callsOn(sent).keys;
+  }
+
+  hasUnstarted(sent: SharesTable): boolean {
+    const { keys, lastTicket } = this.#callsOn(sent);
+    return keys.size > 0 && isAfter(lastTicket, sent.table.taskGate);
+  }
+
+  /** Takes back the calls that the thread has not started. `sendRecalled` sends them again. */
+  recall(sent: SharesTable): void {
+    const gate = sent.table.recallTasks(this.#callsOn(sent).lastTicket);
+    for (const call of this.#calls.values()) {
+      if (call.place?.sent !== sent || !isAfter(call.ticket, gate)) continue;
+      this.#unplace(call);
+      this.#recalled.add(call);
+    }
+  }
+
+  /** They go before new calls. */
+  sendRecalled(): void {
+    for (const call of this.#recalled) {
+      const { callId, task, record } = call.message;
+      const place = call.isAborted ? null : this.options.placeOf(task.key, record);
+      if (place === null && !call.isAborted) continue;
+      this.#recalled.delete(call);
+      if (place !== null) this.#place(call, place);
+      else queueMicrotask(() => this.options.onUnsent(callId, { type: 'interrupted' }));
+    }
+  }
+
+  #callsOn(sent: SharesTable): ThreadCalls {
+    const calls = this.#threads.get(sent) ?? { keys: new Map(), lastTicket: 0 };
+    this.#threads.set(sent, calls);
+    return calls;
+  }
+
+  #place(call: SentCall, place: TaskPlace): void {
+    const [calls, { key }] = [this.#callsOn(place.sent), call.message.task];
+    calls.keys.set(key, (calls.keys.get(key) ?? 0) + 1);
+    calls.lastTicket = (calls.lastTicket + 1) | 0;
+    call.place = place;
+    call.ticket = calls.lastTicket;
+    this.#post(place.thread, { ...call.message, ticket: call.ticket });
+  }
+
+  #unplace(call: SentCall): void {
+    if (call.place === null) return;
+    const [{ keys }, { key }] = [this.#callsOn(call.place.sent), call.message.task];
+    const left = (keys.get(key) ?? 1) - 1;
+    if (left === 0) keys.delete(key);
+    else keys.set(key, left);
+    call.place = null;
   }
 
   /** The tasks of one commit share a message, which costs more than a short task. */
@@ -90,12 +180,17 @@ export class SentTasks {
   }
 
   end(callId: number, end: AttemptEnd): void {
-    if (this.#calls.delete(callId)) this.onEnd(callId, end);
+    const call = this.#calls.get(callId);
+    if (call === undefined) return;
+    this.#calls.delete(callId);
+    this.#recalled.delete(call);
+    this.#unplace(call);
+    this.onEnd(callId, end);
   }
 
   /** @returns whether one of its tasks may have been the cause */
   onThreadEnd(thread: TaskThread | null, message: string, other: OtherCause): boolean {
-    const calls = [...this.#calls].filter(([, call]) => call.thread === thread);
+    const calls = [...this.#calls].filter(([, call]) => call.place?.thread === thread);
     for (const [callId, call] of calls) {
       const isOnly = calls.length === 1 && (other === 'none' || (other === 'events' && call.isSuspect));
       const isCause = isOnly || other === 'load';

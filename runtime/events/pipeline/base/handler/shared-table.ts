@@ -7,6 +7,8 @@
  *
  *     runId ───the thread starts it──▶ -runId ──recalled──▶ 0: the thread returns the rest
  *        └──recalled──▶ 0: the thread skips it
+ *
+ * Tasks start in the order of their tickets, so they share one gate: the last ticket that was started or recalled.
  */
 
 import type { Delivery, EmittedEvent, HandlerResult } from '../../../../../core/events/contracts.ts';
@@ -75,8 +77,13 @@ export function emittedIn({ entries }: SlotReport): readonly EmittedEvent[] {
   return emitted;
 }
 
-const [PULSE, CALLING, HEAD] = [0, 1, 2];
+const [PULSE, CALLING, TASK_GATE, HEAD] = [0, 1, 2, 3];
 const [GATE, STARTED, FINISHED, PLAIN, ROW] = [0, 1, 2, 3, 4];
+
+/** Compares tickets, which wrap around in 32 bits. */
+export function isAfter(ticket: number, other: number): boolean {
+  return ((ticket - other) | 0) > 0;
+}
 
 export class SharedTable {
   readonly memory: Int32Array;
@@ -109,6 +116,25 @@ export class SharedTable {
   /** @returns whether the run had not started: it is the main thread's again */
   recall(row: number, runId: number): boolean {
     return Atomics.compareExchange(this.memory, HEAD + row * ROW + GATE, runId, 0) === runId;
+  }
+
+  isWaiting(row: number, runId: number): boolean {
+    return Atomics.load(this.memory, HEAD + row * ROW + GATE) === runId;
+  }
+
+  get taskGate(): number {
+    return Atomics.load(this.memory, TASK_GATE);
+  }
+
+  /** @param ticket  the last one that the thread was sent @returns the gate before: later tasks are the main thread's again */
+  recallTasks(ticket: number): number {
+    return Atomics.exchange(this.memory, TASK_GATE, ticket);
+  }
+
+  /** @returns whether the task is the thread's */
+  claimTask(ticket: number): boolean {
+    const gate = this.taskGate;
+    return isAfter(ticket, gate) && Atomics.compareExchange(this.memory, TASK_GATE, gate, ticket) === gate;
   }
 
   /** The run's current event is its last. */

@@ -4,7 +4,7 @@
  * A message to a thread and back takes longer than many handlers. So a thread gets the work of the next few milliseconds in
  * advance, by the handler's recent duration: hundreds of instant events, or none that wait. If the guess was wrong and another
  * thread is idle, the events that have not started are taken back. A thread that ends is replaced when there is work for it.
- * With `idleMs`, the threads also end when they have had no work for that long. With tasks, each key has one thread for all its calls.
+ * With `idleMs`, the threads also end when they have had no work for that long. With tasks, key-threads.ts chooses the threads.
  *
  * A table in shared memory lets this thread take work back, and see what a dead thread was doing. A message costs about 10 µs.
  */
@@ -19,13 +19,13 @@ import {
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { asError } from '../../../../../core/kit/errors.ts';
-import { ringHash } from '../../../../../core/kit/placement/hash-ring.ts';
 import { type StartTimer, systemTimer } from '../../../shared/seams.ts';
 import type { HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from './handler-runner.ts';
+import { KeyThreads } from './key-threads.ts';
 import { MainServices } from './main-calls.ts';
 import type { Outcome } from './outcome.ts';
 import { SentRuns, type ThreadEnd } from './sent-runs.ts';
-import { SentTasks } from './sent-tasks.ts';
+import { SentTasks, type TaskPlace } from './sent-tasks.ts';
 import type { SharedTable, SlotMessage, SlotReport } from './shared-table.ts';
 import { TASK_ENDED } from './task-calls.ts';
 
@@ -104,6 +104,8 @@ export class SlotRunner implements HandlerRunner {
   #options: SlotRunnerOptions;
   readonly #firstConcurrency: number;
   readonly #workers: readonly Worker[];
+  /** Only for a handler with tasks on several threads. */
+  readonly #keyThreads: KeyThreads<Worker> | undefined;
   readonly #totals = { calls: 0, totalMs: 0, waitedMs: 0, restarts: 0 };
   readonly #warned = new Set<string>();
   #meanMs: number | null = null;
@@ -125,8 +127,7 @@ export class SlotRunner implements HandlerRunner {
       overMemoryLimit: null,
     }));
     if (options.hasTasks !== true) return;
-    const { limits, contextsOf, threads, concurrency, host } = options;
-    const threadOf = (key: string): HandlerThread | null => this.#threadOf(key);
+    const { limits, contextsOf, threads, concurrency, host, startTimer } = options;
     const onEnd: SentTasks['onEnd'] = (callId, end) => {
       this.tasks?.end(callId, end);
       if (host.isInline) this.#tell([]);
@@ -136,11 +137,19 @@ export class SlotRunner implements HandlerRunner {
       slots: threads * concurrency,
       limits,
       isInline: host.isInline === true,
-      threadOf,
+      placeOf: (key, record) => this.#placeOf(key, record),
       contextsOf,
       onUnsent: onEnd,
     });
     this.main.serve(TASK_ENDED, ({ callId, end }) => onEnd(callId, end));
+    if (threads === 1) return;
+    this.#keyThreads = new KeyThreads({
+      workers: this.#workers,
+      tasks: this.tasks,
+      startTimer,
+      onBlocked: (worker) => this.#takeBack(worker),
+      onUnblocked: () => this.#tell([]),
+    });
   }
 
   /** With tasks, the limits count those instead. */
@@ -181,7 +190,7 @@ export class SlotRunner implements HandlerRunner {
     for (; next !== null; next = source.peek()) {
       const isAlone = next.isAlone && this.unit === 'event';
       const least = this.#leastBusy();
-      const sent = this.tasks === undefined ? least : roomOf(this.#workerOf(next.delivery.key ?? ''));
+      const sent = this.#keyThreads ? roomOf(this.#keyThreads.forEvent(next.delivery.key ?? '')) : least;
       if (least === null || sent === null || (isAlone && sent.runs > 0)) break;
       if (least.runs >= this.#slots && least.eventCount - this.#slots >= ahead) break;
       sent.add(this.unit === 'batch' ? { events: source.takeBatch(batchMax), record: null } : source.take(runMax));
@@ -217,6 +226,7 @@ export class SlotRunner implements HandlerRunner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#stopStealing?.();
+    this.#keyThreads?.close();
     this.#stopIdleTimer();
     await (this.#ending ?? this.#endThreads());
   }
@@ -298,26 +308,32 @@ export class SlotRunner implements HandlerRunner {
 
   #leastBusy(): SentRuns | null {
     let least: SentRuns | null = null;
-    for (const { sent, overMemoryLimit } of this.#workers) {
-      if (overMemoryLimit === null && !sent.isFull && (least === null || sent.runs < least.runs)) least = sent;
+    for (const worker of this.#workers) {
+      const sent = this.#keyThreads?.isBlocked(worker) ? null : roomOf(worker);
+      if (sent !== null && (least === null || sent.runs < least.runs)) least = sent;
     }
     return least;
   }
 
-  #workerOf(key: string): Worker | undefined {
-    return this.#workers[this.#workers.length === 1 ? 0 : ringHash(key) % this.#workers.length];
-  }
-
-  #threadOf(key: string): HandlerThread | null {
-    const worker = this.#workerOf(key);
+  #placeOf(key: string, record: string | null): TaskPlace | null {
+    const worker = this.#keyThreads ? this.#keyThreads.forTask(key, record, this.#slots) : this.#workers[0];
     if (worker?.overMemoryLimit !== null || worker.sent.isExclusive || this.#ending !== null) return null;
     if (worker.thread === null) void this.#start(worker);
-    return worker.thread;
+    this.#keyThreads?.watch();
+    return worker.thread && { thread: worker.thread, sent: worker.sent };
+  }
+
+  #takeBack({ sent, thread }: Worker): void {
+    this.tasks?.recall(sent);
+    // Any message changes the pulse of a thread that can read it.
+    thread?.post({ type: 'concurrency', concurrency: this.#options.concurrency });
+    this.#tell(sent.recall('unstarted'));
   }
 
   #newSentRuns(): SentRuns {
     // Shared memory cannot grow with `setLimits`. Rows that are never used are never touched.
-    return new SentRuns(CONCURRENCY_MAX + AHEAD_BATCHES * this.#options.batchMax);
+    const { batchMax, hasTasks, threads } = this.#options;
+    return new SentRuns(CONCURRENCY_MAX + AHEAD_BATCHES * batchMax, hasTasks && threads > 1 ? new Set() : null);
   }
 
   /** @returns null once the thread has loaded the handler; otherwise why it could not */
@@ -354,6 +370,7 @@ export class SlotRunner implements HandlerRunner {
     const rows = worker.sent.takeUnsent();
     if (rows.length === 0) return;
     if (worker.thread === null) void this.#start(worker);
+    this.#keyThreads?.watch();
     if (this.#post(worker, rows) === null) return;
     for (const row of rows) {
       const error = this.#post(worker, [row]);
@@ -383,7 +400,11 @@ export class SlotRunner implements HandlerRunner {
       this.#meanMs = (before * MEAN_CALLS + totalMs) / (MEAN_CALLS + calls);
     }
     const { thread } = worker;
-    if (entries.length > 0) this.#tell(worker.sent.read(entries, this.unit));
+    if (entries.length > 0) {
+      const outcomes = worker.sent.read(entries, this.unit);
+      this.#keyThreads?.onOutcomes(worker, outcomes);
+      this.#tell(outcomes);
+    }
     for (const request of requests ?? [])
       void this.main.respond(request).then((response) => response.id !== 0 && thread?.post(response));
     this.#retire(worker);
@@ -417,7 +438,9 @@ export class SlotRunner implements HandlerRunner {
 
   #tell(outcomes: readonly Outcome[]): void {
     this.#restartIdleTimer();
-    if (!this.#isClosed) this.#onOutcomes(outcomes);
+    if (this.#isClosed) return;
+    this.#onOutcomes(outcomes);
+    this.tasks?.sendRecalled();
   }
 
   /** Each task reports its end by itself. This way, the outcomes of one turn go back to their thread in one message. */

@@ -34,6 +34,8 @@ const SLICE_MS = 20;
 export interface SlotsOptions {
   readonly loaded: LoadedHandler;
   readonly enter?: EnterContexts | null | undefined;
+  /** As in `TaskCalls`. */
+  readonly name?: string | undefined;
   readonly table: SharedTable;
   readonly concurrency: number;
   readonly timeoutMs: number;
@@ -99,7 +101,7 @@ export class Slots {
     this.#options = { ...options, loaded: { ...options.loaded, callMain: this.main.call } };
     this.unit = unitOf(options.loaded);
     this.#count = this.unit === 'batch' ? 1 : options.concurrency;
-    this.#tasks = new TaskCalls(options, this.main.call);
+    this.#tasks = new TaskCalls({ ...options, claim: (ticket) => this.#claimTask(ticket) }, this.main.call);
     const { clock } = options.loaded;
     if (options.loaded.handler.runTask !== undefined && !options.loaded.declares?.tasks)
       this.#warn('tasks', 'it has runTask, but its tasks never start: declare tasks: true in defineHandler');
@@ -108,6 +110,7 @@ export class Slots {
   }
 
   take(message: SlotMessage): void {
+    this.#options.table.beat();
     if (message.type === 'runs') return this.#enqueue(message);
     if (message.type === 'concurrency') {
       if (this.unit === 'event') this.#count = message.concurrency;
@@ -133,6 +136,14 @@ export class Slots {
     this.#tasks.close();
     this.main.close();
     await this.#options.loaded.handler.close?.();
+  }
+
+  /** The task may block the thread, so the events that have ended are reported first. */
+  #claimTask(ticket: number): boolean {
+    const { table, loaded } = this.#options;
+    table.beat();
+    if (!loaded.clock.isVirtual) this.#report();
+    return table.claimTask(ticket);
   }
 
   readonly #warn: WarnOnce = (kind, text) => {

@@ -1,47 +1,76 @@
 /**
- * Starts the tasks that have arrived together, and lets the instant ones share a report. A task that has done real work is reported
- * before the next one starts, because that one may block the thread, or end it.
+ * Starts a thread's tasks one after another, and keeps its event loop turning between them.
+ *
+ * Instant tasks share a turn and a report. After a task that has done real work, the ends are reported, because the next task may
+ * block the thread or end it. Then the event loop gets a turn: on the main thread, that is when the host serves its requests.
  */
 
+import { setImmediate } from 'node:timers';
+import { Fifo } from '../../../../../core/kit/fifo.ts';
 import { preciseMs } from '../../../../kit/clock.ts';
 
-/** Ends are reported once the tasks since the last report have taken this long. */
-const REPORT_MS = 1;
+/** Tasks share a turn until they have taken this long together. */
+const TURN_MS = 1;
+const TURN_TASKS_MAX = 64;
+/** A request on a new connection needs several turns. So a task is followed by one more for each `ms` that it has taken. */
+const REST = { ms: 10, turnsMax: 8 };
+
+interface Start {
+  readonly start: () => void;
+  /** Gets the time until the task first waited. */
+  readonly onTimed?: ((ms: number) => void) | undefined;
+}
 
 export class TaskBurst {
-  #left = 0;
+  readonly #queue = new Fifo<Start>();
+  /** Starts that have their immediates. */
+  #planned = 0;
+  #workedMs = 0;
+  #current: (Start & { readonly sinceMs: number }) | null = null;
   #reports: (() => void)[] = [];
-  /** When the first task since the last report started. Null outside a task's first turn, when ends are reported at once. */
-  #sinceMs: number | null = null;
-  #isClosed = false;
 
-  get isRunning(): boolean {
-    return this.#left > 0;
+  add(start: Start['start'], onTimed?: Start['onTimed']): void {
+    this.#queue.push({ start, onTimed });
+    this.#plan();
   }
 
-  /** Node.js runs all promise callbacks between two immediates: first the task as far as it gets, then the report. */
-  add(start: () => void): void {
-    this.#left += 1;
-    setImmediate(() => {
-      this.#sinceMs ??= preciseMs();
-      if (!this.#isClosed) start();
-    });
-    setImmediate(this.#onStarted);
-  }
-
+  /** Outside a task's first turn, an end is reported at once. */
   report(send: () => void): void {
-    if (this.#sinceMs === null) send();
+    if (this.#current === null) send();
     else this.#reports.push(send);
   }
 
-  close(): void {
-    this.#isClosed = true;
+  /** Node.js runs all promise callbacks between two immediates: first the task as far as it gets, then `#onStarted`. */
+  #plan(): void {
+    const wanted = this.#workedMs < TURN_MS ? Math.min(this.#queue.size, TURN_TASKS_MAX) : 0;
+    for (; this.#planned < wanted; this.#planned += 1) {
+      setImmediate(this.#start);
+      setImmediate(this.#onStarted);
+    }
   }
 
+  readonly #start = (): void => {
+    const next = this.#workedMs < TURN_MS ? this.#queue.shift() : undefined;
+    if (next === undefined) return;
+    this.#current = { ...next, sinceMs: preciseMs() };
+    next.start();
+  };
+
   readonly #onStarted = (): void => {
-    this.#left -= 1;
-    if (this.#left > 0 && preciseMs() - (this.#sinceMs ?? 0) < REPORT_MS) return;
-    this.#sinceMs = null;
+    const ms = this.#current === null ? 0 : preciseMs() - this.#current.sinceMs;
+    this.#current?.onTimed?.(ms);
+    this.#current = null;
+    this.#workedMs += ms;
+    this.#planned -= 1;
+    if (this.#planned > 0 && this.#workedMs < TURN_MS) return;
+    if (this.#planned === 0) this.#rest(Math.min(REST.turnsMax, Math.floor(this.#workedMs / REST.ms)));
     for (const send of this.#reports.splice(0)) send();
   };
+
+  /** An immediate that is set by another one runs in the next turn. */
+  #rest(turns: number): void {
+    if (turns > 0) return void setImmediate(() => this.#rest(turns - 1));
+    this.#workedMs = 0;
+    this.#plan();
+  }
 }

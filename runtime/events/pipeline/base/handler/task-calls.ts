@@ -17,6 +17,7 @@ import type { EnterContexts } from './call-contexts.ts';
 import { checkState, type LoadedHandler } from './call-handler.ts';
 import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain, MainCall } from './main-calls.ts';
+import { TaskActivity } from './task-activity.ts';
 import { TaskBurst } from './task-burst.ts';
 import { TaskWrites } from './task-writes.ts';
 
@@ -33,7 +34,10 @@ export interface StartTask {
   readonly contexts?: readonly unknown[] | undefined;
 }
 
-export type TaskCommand = StartTask | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
+export type TaskCommand =
+  /** The thread claims the ticket in its shared table, because the main thread may have taken the task back. */
+  | (StartTask & { readonly ticket: number })
+  | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
 export type TaskMessage = TaskCommand | { readonly type: 'tasks'; readonly commands: readonly TaskCommand[] };
 
 export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = {
@@ -46,6 +50,10 @@ interface TaskCallsOptions {
   readonly enter?: EnterContexts | null | undefined;
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;
+  /** The handler's, for the warning about a blocked main thread. */
+  readonly name?: string | undefined;
+  /** @returns whether the task is still this thread's */
+  readonly claim: (ticket: number) => boolean;
 }
 
 interface TaskCall {
@@ -56,30 +64,51 @@ interface TaskCall {
   aborted: AttemptEnd | null;
 }
 
+/** The handlers on the main thread share it, so the host gets a turn between the tasks of different pipelines too. */
+const burst = new TaskBurst();
+
 export class TaskCalls {
   readonly #options: TaskCallsOptions;
   readonly #callMain: CallMain;
   readonly #calls = new TransientMap<number, TaskCall>();
-  readonly #burst = new TaskBurst();
+  /** The tickets of the calls that wait in the burst, by call. */
+  readonly #queued = new Map<number, number>();
+  readonly #activity: TaskActivity;
 
   constructor(options: TaskCallsOptions, callMain: CallMain) {
     this.#options = options;
     this.#callMain = callMain;
+    this.#activity = new TaskActivity(options.name ?? 'a handler');
   }
 
   take(message: TaskMessage): void {
-    if (message.type !== 'tasks' && !this.#burst.isRunning) return this.#take(message);
-    for (const command of message.type === 'tasks' ? message.commands : [message])
-      this.#burst.add(() => this.#take(command));
+    for (const command of message.type === 'tasks' ? message.commands : [message]) {
+      const { callId } = command;
+      if (command.type === 'start task') this.#enqueue(command);
+      else if (this.#queued.delete(callId)) this.#report(callId, { type: 'interrupted' });
+      else this.#abort(callId, new DOMException(command.reason, 'AbortError'), { type: 'interrupted' });
+    }
   }
 
-  #take(message: TaskCommand): void {
-    if (message.type === 'start task') this.#start(message);
-    else this.#abort(message.callId, new DOMException(message.reason, 'AbortError'), { type: 'interrupted' });
+  #enqueue(message: StartTask & { readonly ticket: number }): void {
+    const { callId, ticket } = message;
+    const { claim, loaded } = this.#options;
+    const start = (): void => {
+      const isOurs = claim(ticket);
+      // It was aborted, or was taken back and has come again with a new ticket.
+      if (this.#queued.get(callId) !== ticket) return;
+      this.#queued.delete(callId);
+      if (isOurs) this.#start(message);
+    };
+    this.#queued.set(callId, ticket);
+    // The order of a test's calls must not depend on real time.
+    if (loaded.clock.isVirtual) start();
+    else burst.add(start, this.#activity.onTimed);
   }
 
   close(): void {
-    this.#burst.close();
+    this.#queued.clear();
+    this.#activity.close();
     for (const { controller, stopTimer } of this.#calls.values()) {
       stopTimer();
       controller.abort(new DOMException('the pipeline was closed', 'AbortError'));
@@ -103,6 +132,7 @@ export class TaskCalls {
     );
     if (message.hasWritten) writes.reset();
     this.#calls.set(callId, { controller, writes, stopTimer, aborted: null });
+    this.#activity.onStart();
     void this.#call(message, controller.signal, writes)
       .then(returned, thrown)
       .then((end) => this.#end(callId, end));
@@ -146,12 +176,16 @@ export class TaskCalls {
     const call = this.#calls.get(callId);
     if (call === undefined) return;
     this.#calls.delete(callId);
+    this.#activity.onEnd();
     call.stopTimer();
     call.writes.close(() => {
       const { failure } = call.writes;
-      const ended = { callId, end: call.aborted ?? (failure ? unstored(failure) : end) };
-      this.#burst.report(() => void this.#callMain(TASK_ENDED, ended).catch(() => {})); // closed
+      this.#report(callId, call.aborted ?? (failure ? unstored(failure) : end));
     });
+  }
+
+  #report(callId: number, end: AttemptEnd): void {
+    burst.report(() => void this.#callMain(TASK_ENDED, { callId, end }).catch(() => {})); // closed
   }
 }
 

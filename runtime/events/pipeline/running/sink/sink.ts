@@ -183,6 +183,7 @@ export class Sink implements IntakeReader {
       onChange,
     };
     const { tasks: sent, main } = runner;
+    if (sent) sent.isLatest = (key, record) => store.mirror.attempt(() => store.keys.latest(key)) === record;
     this.tasks =
       sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main, limiterOf: this.#limiterOf }) : null;
     main?.serve(TASK_STAGE, ({ key, name }) => store.mirror.whenReady(() => this.stageOf(key, name)));

@@ -1,0 +1,42 @@
+/** Jobs and workflows for worker threads, which say where they ran. With `{ block }`, a call blocks its thread until that file is gone. */
+
+import { existsSync, writeFileSync } from 'node:fs';
+import { threadId } from 'node:worker_threads';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import { defineJob, defineWorkflow } from '../../../plugins/workflow/index.ts';
+
+const place = { file: import.meta.url, threads: 2 };
+
+export function blockFor(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
+function work(data: unknown): number {
+  const { block, ms } = propertiesOf(data);
+  if (typeof ms === 'number') blockFor(ms);
+  if (typeof block !== 'string') return threadId;
+  writeFileSync(block, '');
+  while (existsSync(block)) blockFor(10);
+  return threadId;
+}
+
+export const narrow = defineJob({ name: 'narrow', ...place, concurrency: 1, run: ({ data }) => work(data) });
+export const wide = defineJob({ name: 'wide', ...place, run: ({ data }) => work(data) });
+
+/** Each step returns one more than the step before it, so a stale cache would show in the count. */
+export const steps = defineWorkflow({
+  name: 'steps',
+  version: 1,
+  ...place,
+  concurrency: 2,
+  async run({ data }, { step }) {
+    const threads: number[] = [];
+    let count = 0;
+    for (let n = 0; n < 5; n += 1) {
+      const done = await step(`step ${n}`, () => ({ thread: work(n === 2 ? data : null), count: count + 1 }));
+      threads.push(done.thread);
+      count = done.count;
+    }
+    return { count, threads };
+  },
+});
