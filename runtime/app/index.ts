@@ -56,7 +56,14 @@ export type { TimelineOptions } from '../events/pipeline/operations/keys/timelin
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
 export type { PauseOptions } from '../events/pipeline/running/lifecycle/pauses.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
-export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
+export type { DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
+export type {
+  ConsumeBatch,
+  ConsumeOptions,
+  ConsumeResult,
+  ConsumerOptions,
+  ConsumeWork,
+} from '../events/topics/consume/consumer-options.ts';
 export {
   type AppConfiguration,
   type Configuration,

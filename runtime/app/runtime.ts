@@ -34,8 +34,19 @@ import type { Config, RunningConfig } from '../events/pipeline/base/config/pipel
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
-import { pipelineSeams } from '../events/shared/seams.ts';
-import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
+import { pipelineSeams, systemClock } from '../events/shared/seams.ts';
+import { consume } from '../events/topics/consume/consume.ts';
+import type { DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
+import {
+  type ConsumeBatch,
+  type ConsumeOptions,
+  type ConsumeResult,
+  type ConsumerOptions,
+  type ConsumeWork,
+  checkConsumerOptions,
+} from '../events/topics/consume/consumer-options.ts';
+import type { DeliverySource } from '../events/topics/consume/delivery-source.ts';
+import { OpenConsumers } from '../events/topics/consume/open-consumers.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { BrokerLags } from '../events/topics/groups/broker-lags.ts';
 import type { Log } from '../kit/logger.ts';
@@ -130,6 +141,10 @@ export class Runtime extends Operations {
   readonly state$: Observable<EnsembleState>;
   /** @internal Null: no other process shares the pipelines. */
   allProcesses: AllProcesses | null = null;
+  /** @internal Those of other processes too. */
+  readonly consumers = new OpenConsumers();
+  /** @internal */
+  readonly warn = (text: string): void => this.#log('warn', text);
   readonly #ensemble: Ensemble | ConnectedEnsemble;
   readonly #deleted: AbortSignal | undefined;
   readonly #connect: Connect;
@@ -367,6 +382,11 @@ export class Runtime extends Operations {
 
   /** Whether `stop` or `close` has been called, or the data directory was deleted. */
   get isStopping(): boolean {
+    return this.consumers.isEnding || this.refusesCalls;
+  }
+
+  /** @internal Whether a stop leaves calls to the next process. It serves them while consumers finish, whose work may make some. */
+  get refusesCalls(): boolean {
     return this.#ending.signal.aborted;
   }
 
@@ -386,6 +406,23 @@ export class Runtime extends Operations {
   }
 
   /**
+   * Calls `work` for each event of a topic of the event log or of Kafka, and emits what it returns. An event is committed when its
+   * work has ended, and each key's events run in order. Cold: each subscription is a member of the group.
+   *
+   * A rejection is logged and becomes the observable's error; the next subscription gets that event again. After a rejection or an
+   * unsubscribe, and in a stop, running work ends and is committed first. A stop completes the observable.
+   * @throws TypeError or RangeError for invalid options
+   */
+  consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    const join = (name: string, given: ConsumerOptions) => this.joinGroup(name, given);
+    return consume({ consumers: this.consumers, clock: systemClock, join, warn: this.warn }, topic, options, work);
+  }
+
+  /**
    * Consumes a topic of the event log or of Kafka as a member of a group, as an async iterable or an observable. Members share the
    * partitions. Delivery is at least once: see `EventConsumer`.
    * @throws RangeError for an unknown topic, and under `strict` for the group of a pipeline that reads the topic
@@ -394,18 +431,22 @@ export class Runtime extends Operations {
     topic: Topic,
     options: ConsumerOptions & { readonly ack?: Ack },
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
-    const [{ checkConsumerOptions, EventConsumer }, { joinAsSource }] = await Promise.all([
-      import('../events/topics/consume/consumer.ts'),
-      import('../events/topics/consume/member-source.ts'),
-    ]);
     checkConsumerOptions(options);
-    const name = topicName(topic);
-    this.#checkGroup(name, options.group);
-    const external = this.#external(name);
-    const source = await (external === null
-      ? joinAsSource(await this.eventLog(), name, options, (pulled) => this.#pipelines?.decode(name, pulled) ?? pulled)
-      : this.#externalTopics.join(external, options));
-    return new EventConsumer({ source, topic, options, warn: (text) => this.#log('warn', text) });
+    const { EventConsumer } = await import('../events/topics/consume/consumer.ts');
+    const source = await this.joinGroup(topicName(topic), options);
+    return new EventConsumer({ source, topic, options, consumers: this.consumers, warn: this.warn });
+  }
+
+  /** @internal @throws RangeError, as `consumer` does */
+  async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
+    this.#checkGroup(topic, options.group);
+    const external = this.#external(topic);
+    if (external !== null) return await this.#externalTopics.join(external, options);
+    const [{ joinAsSource }, log] = await Promise.all([
+      import('../events/topics/consume/member-source.ts'),
+      this.eventLog(),
+    ]);
+    return await joinAsSource(log, topic, options, (pulled) => this.#pipelines?.decode(topic, pulled) ?? pulled);
   }
 
   /**
@@ -887,6 +928,9 @@ export class Runtime extends Operations {
   }
 
   async #close(how: 'drain' | 'stop' | 'abandon'): Promise<boolean> {
+    // First, because their work may call the runtime. In a drain, loops and subscribers still get what the pipelines emit.
+    const consuming = this.consumers.finish(how === 'stop' ? 'all' : 'work');
+    if (how !== 'abandon' && this.consumers.all.size > 0) await consuming;
     // An earlier process may have left its last moment to this one, so the start must get that far.
     if (this.#backup?.hasBegun === false) {
       await Promise.race([this.#backup.begun, this.#beginning, pause(BEGIN_GRACE_MS, null, { ref: false })]);
@@ -900,6 +944,7 @@ export class Runtime extends Operations {
     // Other processes take over the generators while this one still handles its events.
     await this.#processes?.resign();
     const isInTime = (await (how === 'drain' ? this.#pipelines?.drain() : ending)) ?? true;
+    const hasConsumed = how !== 'abandon' && (await this.consumers.finish('all')) && (await consuming);
     // The entry points close last: running handlers may use them, and callers wait there for their replies.
     await Promise.all(this.#entryPoints.map((entryPoint) => entryPoint.close()));
     if (how === 'stop') this.#kafka?.close();
@@ -917,7 +962,7 @@ export class Runtime extends Operations {
     await this.#ensemble.close();
     this.#endState();
     if (this.#deleted?.aborted) return false;
-    return ((await this.#backup?.confirm()) ?? true) && isInTime;
+    return ((await this.#backup?.confirm()) ?? true) && hasConsumed && isInTime;
   }
 }
 

@@ -9,3 +9,5 @@ export { from } from 'rxjs/internal/observable/from';
 export { filter } from 'rxjs/internal/operators/filter';
 export { map } from 'rxjs/internal/operators/map';
 export { takeWhile } from 'rxjs/internal/operators/takeWhile';
+export { observable } from 'rxjs/internal/symbol/observable';
+export { isObservable } from 'rxjs/internal/util/isObservable';

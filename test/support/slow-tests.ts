@@ -13,6 +13,7 @@ export const SLOW: readonly string[] = [
   'scenario/config-reload',
   'scenario/connect-runtime',
   'scenario/connected-ensemble',
+  'scenario/consume',
   'scenario/continuous-backup',
   'scenario/data-recipes',
   'scenario/differential',

@@ -5,12 +5,28 @@
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
-import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
+import {
+  type EventInitOf,
+  type EventOf,
+  type ReplyOf,
+  type TopicRef,
+  topicName,
+} from '../../../core/hooks/topic-definition.ts';
+import { hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
-import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
+import type { DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
+import {
+  type ConsumeBatch,
+  type ConsumeOptions,
+  type ConsumeResult,
+  type ConsumerOptions,
+  type ConsumeWork,
+  checkConsume,
+} from '../../events/topics/consume/consumer-options.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
+import { createLog } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { AppConfiguration } from '../config/configuration.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
@@ -133,6 +149,26 @@ export class App extends Operations {
   /** Like `Runtime.events`. Subscribing starts the app. */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
     return this.#deferred((runtime) => runtime.events(topic, options));
+  }
+
+  /** Like `Runtime.consume`. Subscribing starts the app. */
+  consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    checkConsume(options, work);
+    return new Observable((subscriber) => {
+      const begin = (runtime: RemoteRuntime) =>
+        subscriber.closed || runtime.consume(topic, options, work).subscribe(subscriber);
+      this.#with(begin).catch((error: unknown) => {
+        const log = this.hostLog ?? createLog('runtime');
+        log('warn', `consumer ${options.group} of topic ${topicName(topic)} does not start: ${messageOf(error)}`);
+        // After a stop, `retry` would keep the process alive forever.
+        if (hasCode(error, 'CLOSED')) subscriber.complete();
+        else subscriber.error(error);
+      });
+    });
   }
 
   /** Like `Runtime.consumer`. */

@@ -42,6 +42,8 @@ class RemoteApp implements AppHost {
   readonly #options: AppOptions;
   readonly #log: Log;
   #client: WorkerClient | null = null;
+  /** A stopped client, while its consumers finish. Their work may still call. */
+  #finishing: WorkerClient | null = null;
   #hello: Promise<unknown> | null = null;
   #offSignals = (): void => {};
   #stopping: Promise<boolean> = Promise.resolve(true);
@@ -58,9 +60,9 @@ class RemoteApp implements AppHost {
   }
 
   async runtimeFor({ number }: Definition): Promise<RemoteRuntime> {
-    if (this.#client === null && number <= this.#lastStopped)
-      throw new RuntimeConnectionError('CLOSED', 'the app has stopped: call app.start() to run it again');
-    return this.#open();
+    if (this.#client !== null || number > this.#lastStopped) return this.#open();
+    if (this.#finishing !== null) return this.#finishing;
+    throw new RuntimeConnectionError('CLOSED', 'the app has stopped: call app.start() to run it again');
   }
 
   async start(): Promise<void> {
@@ -75,8 +77,16 @@ class RemoteApp implements AppHost {
   stop(): Promise<boolean> {
     const client = this.#client;
     [this.#client, this.#hello, this.#lastStopped] = [null, null, apps().evaluations];
-    if (client !== null) this.#stopping = closeWhenIdle(client).finally(this.#offSignals);
+    if (client !== null) this.#stopping = this.#close(client).finally(this.#offSignals);
     return this.#stopping;
+  }
+
+  async #close(client: WorkerClient): Promise<boolean> {
+    this.#finishing = client;
+    const isInTime = await client.consumers.finish('all');
+    if (this.#finishing === client) this.#finishing = null;
+    await closeWhenIdle(client);
+    return isInTime;
   }
 
   #open(): WorkerClient {
@@ -96,10 +106,9 @@ class RemoteApp implements AppHost {
   }
 }
 
-async function closeWhenIdle(client: RemoteRuntime): Promise<boolean> {
+async function closeWhenIdle(client: RemoteRuntime): Promise<void> {
   const endMs = monotonicMs() + CALLS_MS;
   do await pause(POLL_MS);
   while (client.link.pending > 0 && monotonicMs() < endMs);
   await client.close();
-  return true;
 }

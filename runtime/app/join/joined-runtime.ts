@@ -76,8 +76,8 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /**
-   * Leaves the data directory. The owner stops its runtime like `Runtime.stop`, and the newest guest takes over. Consumers are
-   * closed, calls that are under way get their responses, and observables complete. Idempotent.
+   * Leaves the data directory. The owner stops its runtime like `Runtime.stop`, and the newest guest takes over. Consumers finish
+   * their open events, calls that are under way get their responses, and observables complete. Idempotent.
    * @returns false if an event or a generator did not finish within `stopTimeoutMs`
    */
   stop(): Promise<boolean> {
@@ -167,6 +167,7 @@ export class JoinedRuntime extends RemoteRuntime {
   /** @internal The process is shutting down. See lifecycle/wind-down.ts. */
   windDown(hasReaders: () => boolean): void {
     this.#hasReaders = hasReaders;
+    void this.consumers.finish('work');
     this.#succession.giveWay();
     this.#runtime?.windDown(hasReaders);
   }
@@ -200,7 +201,7 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /** @param preparing  is awaited first. The runtime stops even if it rejects */
-  async #stepDown(preparing: Promise<void>): Promise<boolean> {
+  async #stepDown(preparing: Promise<unknown>): Promise<boolean> {
     this.#isSteppingDown = true;
     try {
       await Promise.allSettled([preparing]);
@@ -259,9 +260,9 @@ export class JoinedRuntime extends RemoteRuntime {
     const succession = this.#succession;
     succession.leave();
     await this.#succeeding;
-    await Promise.all([this.closeConsumers(), this.#untilAnswered(CALLS_MS.before)]);
+    const [hasConsumed] = await Promise.all([this.closeConsumers(), this.#untilAnswered(CALLS_MS.before)]);
     try {
-      return (await this.#runtime?.stop()) ?? true;
+      return ((await this.#runtime?.stop()) ?? true) && hasConsumed;
     } finally {
       const telling = setTimeout(() => this.logPendingCalls('the stop'), HELD_UP_MS);
       await this.#untilAnswered(CALLS_MS.after).finally(() => clearTimeout(telling));

@@ -6,7 +6,9 @@ import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import type { ExternalTopic } from '../../../core/hooks/steps.ts';
-import type { ConsumerOptions, DeliverySource } from '../../events/topics/consume/consumer.ts';
+import type { ConsumerOptions } from '../../events/topics/consume/consumer-options.ts';
+import type { DeliverySource } from '../../events/topics/consume/delivery-source.ts';
+import { MemberSource } from '../../events/topics/consume/member-source.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { EventsAndGaps } from './typed-events.ts';
 
@@ -53,34 +55,20 @@ export class ExternalTopics {
   async join({ topic, decode, life$ }: OpenExternalTopic, options: ConsumerOptions): Promise<DeliverySource> {
     const { group, from = 'start', prefetchBytes } = options;
     const { member, seek } = topic.join(group, { from, prefetchBytes });
-    let end = (): void => {};
-    const ended = new Promise<void>((resolve) => (end = resolve));
-    let committing: Promise<unknown> = Promise.resolve();
-    const source: DeliverySource = {
-      ended,
+    const source: MemberSource = new MemberSource({
+      member,
+      decode,
       seek,
-      partitions: () => member.partitions,
       lag: () => member.knownLag(),
-      isOut: (delivery) => member.isOut(delivery),
-      async pull(max) {
-        const pulled = await member.pull(max);
-        return pulled === null ? null : await decode(pulled);
-      },
-      settle(deliveries) {
-        member.hurry();
-        const commit = member.settle(deliveries);
-        committing = Promise.allSettled([committing, commit]).then(() => null);
-        return commit;
-      },
+      onLeaving: (finish) => member.handovers?.onLeaving(finish),
       async close() {
-        end();
-        await Promise.race([committing, pause(COMMIT_WITHIN_MS, null, { ref: false })]);
+        await Promise.race([source.committed(), pause(COMMIT_WITHIN_MS, null, { ref: false })]);
         await member.close();
       },
-    };
+    });
     this.#members.add(source);
-    const life = life$.subscribe({ complete: end });
-    void ended.then(() => {
+    const life = life$.subscribe({ complete: source.end });
+    void source.ended.then(() => {
       this.#members.delete(source);
       life.unsubscribe();
     });

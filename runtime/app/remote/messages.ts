@@ -61,6 +61,10 @@ export interface MemberStatus {
 export interface DeliveriesPiece extends MemberStatus, WithRecords {
   readonly member: string;
   readonly deliveries: readonly Delivery[];
+  /** The partitions that wait for `runtime.release`. Older versions send neither this nor `lost`. */
+  readonly leaving?: readonly number[];
+  /** The numbers of earlier deliveries that can no longer be committed. */
+  readonly lost?: readonly number[];
 }
 
 /** Responses to a guest's batch of requests, each with its index in the batch. */

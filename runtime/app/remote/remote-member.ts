@@ -1,6 +1,6 @@
 /**
  * A member of a consumer group in another process. It is a member while its stream is open. After a break it joins again, and the
- * group delivers again whatever was not committed.
+ * group delivers again whatever was not committed. Its other half is requests/relayed-member.ts.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -8,7 +8,8 @@ import type { Delivery } from '../../../core/events/contracts.ts';
 import { withRecordJson } from '../../../core/events/envelope/record-json.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
-import type { ConsumerOptions, DeliverySource } from '../../events/topics/consume/consumer.ts';
+import type { ConsumerOptions } from '../../events/topics/consume/consumer-options.ts';
+import type { DeliverySource } from '../../events/topics/consume/delivery-source.ts';
 import { type HttpLink, RuntimeConnectionError } from './http-link.ts';
 import { type DeliveriesPiece, type MemberStatus, type Outcome, valueIn } from './messages.ts';
 
@@ -18,6 +19,7 @@ const RETRY_MS = 100;
 const LEAVE_WITHIN_MS = 2000;
 /** More than a member is ever assigned partitions. */
 const ASSIGNMENTS = 2 ** 32;
+const NONE: readonly number[] = [];
 
 /** One period of membership in the group. */
 class Membership {
@@ -27,8 +29,12 @@ class Membership {
   readonly out = new Map<string, number>();
   received = 0;
   readonly ending = new AbortController();
-  /** Numbers for the next acknowledgment, and its outcome. */
-  next: { readonly numbers: number[]; readonly sent: Promise<void> } | null = null;
+  /** Numbers for the next acknowledgment, and those of them that it has not committed. */
+  next: { readonly numbers: number[]; readonly lost: Promise<ReadonlySet<number>> } | null = null;
+  /** Null: the process is of an older version, which hands nothing over. */
+  leaving: readonly number[] | null = null;
+  /** Those of `leaving` that the reader has released. */
+  released: readonly number[] = [];
 
   constructor(id: string) {
     this.id = id;
@@ -50,6 +56,8 @@ export class RemoteMember implements DeliverySource {
   #joins = 0;
   readonly #acks = new SerialQueue();
   #wake: (() => void) | null = null;
+  #listener = (): void => {};
+  #handoverMs: number | null = null;
   #isClosed = false;
 
   constructor(link: HttpLink, topic: string, options: ConsumerOptions) {
@@ -102,19 +110,41 @@ export class RemoteMember implements DeliverySource {
   }
 
   /** Like a member whose partition has moved, one that lost its connection commits nothing and does not fail. */
-  settle(deliveries: readonly Delivery[]): Promise<void> {
+  async settle(deliveries: readonly Delivery[]): Promise<boolean> {
     const membership = this.#membership;
-    if (membership === null) return Promise.resolve();
-    if (membership.next === null) {
-      const sent = this.#acks.run(() => this.#acknowledge(membership));
-      membership.next = { numbers: [], sent };
-    }
+    if (membership === null) return deliveries.length === 0;
+    membership.next ??= { numbers: [], lost: this.#acks.run(() => this.#acknowledge(membership)) };
+    const numbers: number[] = [];
     for (const place of deliveries.map(placeOf)) {
       const number = membership.out.get(place);
-      if (number !== undefined) membership.next.numbers.push(number);
+      if (number === undefined) continue;
       membership.out.delete(place);
+      membership.next.numbers.push(number);
+      numbers.push(number);
     }
-    return membership.next.sent;
+    const lost = await membership.next.lost;
+    return numbers.length === deliveries.length && !numbers.some((number) => lost.has(number));
+  }
+
+  handOverWithin(ms: number): void {
+    this.#handoverMs = ms;
+    this.#askForHandovers();
+  }
+
+  leaving(): readonly number[] {
+    return this.#membership?.leaving ?? NONE;
+  }
+
+  release(partitions: readonly number[]): void {
+    const membership = this.#membership;
+    const fresh = partitions.filter((partition) => !membership?.released.includes(partition));
+    if (membership === null || fresh.length === 0) return;
+    membership.released = [...membership.released, ...fresh];
+    this.#tell(membership, 'runtime.release', { partitions: fresh });
+  }
+
+  onChange(listener: () => void): void {
+    this.#listener = listener;
   }
 
   async seek(to: TopicPlace, partition?: number): Promise<void> {
@@ -132,14 +162,21 @@ export class RemoteMember implements DeliverySource {
     await this.#leave(membership);
   }
 
-  #take({ member, deliveries, records, ...status }: DeliveriesPiece): void {
-    if (this.#membership?.id !== member) {
-      if (member === this.#left) return;
+  #take({ member, deliveries, records, leaving, lost = NONE, ...status }: DeliveriesPiece): void {
+    if (member === this.#left) return;
+    const isNew = this.#membership?.id !== member;
+    if (this.#membership === null || isNew) {
       this.#membership = new Membership(member);
       this.#joins += 1;
     }
     const membership = this.#membership;
+    const hasChanged = lost.length + (leaving?.length ?? 0) + this.leaving().length > 0;
     this.#status = status;
+    membership.leaving = leaving ?? null;
+    membership.released = membership.released.filter((partition) => leaving?.includes(partition));
+    if (isNew) this.#askForHandovers();
+    const gone = new Set(lost);
+    if (gone.size > 0) for (const [place, number] of membership.out) if (gone.has(number)) membership.out.delete(place);
     for (const [at, sent] of deliveries.entries()) {
       const event = withRecordJson(sent.event, records?.[at]);
       const delivery = { ...sent, event, assignment: this.#joins * ASSIGNMENTS + (sent.assignment ?? 0) };
@@ -147,22 +184,43 @@ export class RemoteMember implements DeliverySource {
       membership.queue.push(delivery);
     }
     this.#wake?.();
+    if (hasChanged) this.#listener();
   }
 
-  async #acknowledge(membership: Membership): Promise<void> {
+  #askForHandovers(): void {
+    const membership = this.#membership;
+    if (membership !== null && membership.leaving !== null && this.#handoverMs !== null)
+      this.#tell(membership, 'runtime.handOver', { withinMs: this.#handoverMs });
+  }
+
+  /** Sends it after the acknowledgments so far. */
+  #tell(membership: Membership, route: string, params: object): void {
+    // If it fails, a handover takes its full time or none, and the acknowledgments that this costs are logged.
+    this.#acks.run(() => this.#send(membership, route, params)).catch(() => {});
+  }
+
+  async #acknowledge(membership: Membership): Promise<ReadonlySet<number>> {
     const numbers = membership.next?.numbers ?? [];
     membership.next = null;
-    const body = JSON.stringify({ member: membership.id, numbers });
-    // Sending it twice does no harm, and one that is lost would keep its room forever.
-    while (membership === this.#membership && numbers.length > 0) {
+    const outcome = numbers.length === 0 ? null : await this.#send(membership, 'runtime.ack', { numbers });
+    // An older version responds without a value.
+    return new Set(outcome === null ? numbers : valueIn(outcome));
+  }
+
+  /** @returns null if the membership has ended first */
+  async #send(membership: Membership, route: string, params: object): Promise<Outcome<number[] | undefined> | null> {
+    const body = JSON.stringify({ member: membership.id, ...params });
+    // Sending it twice does no harm, and an acknowledgment that is lost would keep its room forever.
+    while (membership === this.#membership) {
       try {
-        return void valueIn(await this.#link.call<Outcome>('runtime.ack', body, { signal: membership.ending.signal }));
+        return await this.#link.call(route, body, { signal: membership.ending.signal });
       } catch (error) {
-        if (membership !== this.#membership) return;
+        if (membership !== this.#membership) break;
         if (!(error instanceof RuntimeConnectionError) || error.code === 'REFUSED') throw error;
         await pause(RETRY_MS);
       }
     }
+    return null;
   }
 
   /** Forgets what was sent ahead of a seek. */
@@ -183,6 +241,7 @@ export class RemoteMember implements DeliverySource {
   #drop(): void {
     this.#membership?.ending.abort();
     this.#membership = null;
+    this.#listener();
   }
 }
 

@@ -23,12 +23,18 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
+import { systemClock } from '../../events/shared/seams.ts';
+import { consume } from '../../events/topics/consume/consume.ts';
+import { type DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
 import {
+  type ConsumeBatch,
+  type ConsumeOptions,
+  type ConsumeResult,
   type ConsumerOptions,
+  type ConsumeWork,
   checkConsumerOptions,
-  type DeliveryOf,
-  EventConsumer,
-} from '../../events/topics/consume/consumer.ts';
+} from '../../events/topics/consume/consumer-options.ts';
+import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { jsonWarnings } from '../json-warnings.ts';
@@ -99,6 +105,8 @@ export function linkTo(
  * whether it may have taken effect.
  */
 export class RemoteRuntime extends Operations {
+  /** @internal */
+  readonly consumers = new OpenConsumers();
   readonly #link: HttpLink;
   readonly #publisher: RemotePublisher;
   readonly #warn: (text: string) => void;
@@ -190,6 +198,16 @@ export class RemoteRuntime extends Operations {
     return typedEvents(source, { ...options, topic, warn: this.#warn });
   }
 
+  /** Like `Runtime.consume`. It continues through restarts of the process, whose orderly stop waits for the running work. */
+  consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    const join = (name: string, given: ConsumerOptions) => this.#joinGroup(name, given);
+    return consume({ consumers: this.consumers, clock: systemClock, join, warn: this.#warn }, topic, options, work);
+  }
+
   /** Like `Runtime.consumer`. After a reconnect, it rejoins the group and receives the uncommitted events again. */
   async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
     topic: Topic,
@@ -197,11 +215,16 @@ export class RemoteRuntime extends Operations {
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     checkConsumerOptions(options);
     await this.perform('hello', {});
-    const source = new RemoteMember(this.#link, topicName(topic), options);
+    const source = await this.#joinGroup(topicName(topic), options);
+    return new EventConsumer({ source, topic, options, consumers: this.consumers, warn: this.#warn });
+  }
+
+  async #joinGroup(topic: string, options: ConsumerOptions): Promise<RemoteMember> {
+    const source = new RemoteMember(this.#link, topic, options);
     this.#members.add(source);
     void source.ended.then(() => this.#members.delete(source));
     await source.joined;
-    return new EventConsumer({ source, topic, options, warn: this.#warn });
+    return source;
   }
 
   /** @internal */
@@ -219,7 +242,7 @@ export class RemoteRuntime extends Operations {
   }
 
   /**
-   * Waits for pending publishes, closes the consumers, and completes the observables. The remote process keeps running.
+   * Waits for pending publishes and for the consumers' open events, and completes the observables. The remote process keeps running.
    * Idempotent.
    */
   async close(): Promise<void> {
@@ -264,9 +287,11 @@ export class RemoteRuntime extends Operations {
     });
   }
 
-  /** @internal */
-  protected async closeConsumers(): Promise<void> {
+  /** @internal @returns false if one of them did not finish within its `stopTimeoutMs` */
+  protected async closeConsumers(): Promise<boolean> {
+    const isInTime = await this.consumers.finish('all');
     await Promise.allSettled(Array.from(this.#members, (member) => member.close()));
+    return isInTime;
   }
 
   /** Another process may be an older version, which would store a counted id where its successor does not look. */

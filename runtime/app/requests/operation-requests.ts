@@ -39,7 +39,7 @@ export const BATCH_REQUESTS = {
     'change',
     { pipeline: text(), changes: batchOf(object(STATE_CHANGE)) },
     async ({ pipeline, changes }, { host }) => {
-      if (host.isStopping) return STOPPING;
+      if (host.refusesCalls) return STOPPING;
       return await Promise.all(
         changes.map((one) => outcomeOf(() => OPERATIONS.setState.run({ pipeline, ...one }, host))),
       );
@@ -88,7 +88,7 @@ export function plain<Name extends OperationName, Response>(
 
 /** A stop leaves calls to the next process, except those that may come from a running handler: the stop waits for that handler. */
 export function takesCall({ host, isOwnCall }: Context, topic: string): boolean {
-  return !host.isStopping || (isOwnCall === true && host.pipelines.admits(topic, 'request'));
+  return !host.refusesCalls || (isOwnCall === true && host.pipelines.admits(topic, 'request'));
 }
 
 /** The port opens before the pipelines run. Until then a publish would bypass its topic's propagator and schema. */

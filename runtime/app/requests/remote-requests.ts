@@ -1,6 +1,5 @@
 /** The requests that carry the events of `connectRuntime`: publishes, requests, observers and consumers. */
 
-import { randomUUID } from 'node:crypto';
 import { type CloudEvent, EventFormatError, isRecord } from '../../../core/events/envelope/envelope.ts';
 import { recordsJsonOf, withRecordJson, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
@@ -10,10 +9,10 @@ import { type AdminContext, type AdminRequestGroup, answered, streamed } from '.
 import { hasCalls } from '../../events/pipeline/running/lifecycle/end-pipelines.ts';
 import {
   type ConsumerOptions,
-  type DeliveryOf,
-  type EventConsumer,
+  PULL_MAX,
+  TIMER_MAX_MS,
   UNACKED_MAX,
-} from '../../events/topics/consume/consumer.ts';
+} from '../../events/topics/consume/consumer-options.ts';
 import { followTopic } from '../../events/topics/consume/topic-follow.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { LATE_START } from '../observers/external-topics.ts';
@@ -31,19 +30,14 @@ import {
 } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 import { onceStarted, takesCall } from './operation-requests.ts';
+import { RelayedMember } from './relayed-member.ts';
 import { missingSince } from './repeated-publish.ts';
 import { batchesOf, withHeartbeats } from './streams.ts';
 
 type Context = AdminContext<Runtime>;
 
-interface RemoteConsumer {
-  readonly consumer: EventConsumer<DeliveryOf<string, 'manual'>>;
-  /** Deliveries that are not acknowledged, by their number. */
-  readonly out: Map<number, DeliveryOf<string, 'manual'>>;
-}
-
-/** By a random id that only its client knows. */
-const CONSUMERS = new Map<string, RemoteConsumer>();
+/** By their ids. */
+const MEMBERS = new Map<string, RelayedMember>();
 
 const topic = text();
 const member = text();
@@ -88,31 +82,33 @@ const REQUESTS = {
       prefetchBytes: derived(number({ min: 1, max: 64 << 20, whole: true })),
       unackedMax: derived(number({ min: 1, max: UNACKED_MAX, whole: true })),
     },
-    ({ topic: name, group, ...given }, { host, signal }) => {
+    async function* ({ topic: name, group, ...given }, { host, signal }) {
+      if (host.consumers.isEnding) return yield STOPPING;
       const set = Object.entries(given).filter(([, value]) => value !== undefined);
-      return withHeartbeats(deliveriesOf(host, name, { ...Object.fromEntries(set), group }, signal));
+      yield* withHeartbeats(deliveriesOf(host, name, { ...Object.fromEntries(set), group }, signal));
     },
   ),
   'runtime.ack': answered('traffic', { member, numbers: list(count()) }, (params) =>
-    outcomeOf(async () => {
-      const found = CONSUMERS.get(params.member);
-      const deliveries = params.numbers.flatMap((one) => found?.out.get(one) ?? []);
-      for (const one of params.numbers) found?.out.delete(one);
-      await found?.consumer.settle(deliveries);
-    }),
+    outcomeOf(() => MEMBERS.get(params.member)?.acknowledge(params.numbers) ?? params.numbers),
+  ),
+  'runtime.handOver': answered('change', { member, withinMs: number({ min: 0, max: TIMER_MAX_MS }) }, (params) =>
+    MEMBERS.get(params.member)?.handOverWithin(params.withinMs),
+  ),
+  'runtime.release': answered('change', { member, partitions: list(count()) }, (params) =>
+    MEMBERS.get(params.member)?.release(params.partitions),
   ),
   'runtime.seek': answered(
     'change',
     { topic, group: text(), member: optional(member), to: place, partition: derived(count()) },
     (params, { host }) =>
       outcomeOf(async () => {
-        const found = CONSUMERS.get(params.member ?? '')?.consumer;
+        const found = MEMBERS.get(params.member ?? '')?.source;
         // A client that has just lost its connection is no member.
         const consumer = found ?? (await host.consumer(params.topic, { group: params.group }));
         await consumer.seek(params.to, params.partition).finally(() => found ?? consumer.close());
       }),
   ),
-  'runtime.leave': answered('change', { member }, (params) => CONSUMERS.get(params.member)?.consumer.close()),
+  'runtime.leave': answered('change', { member }, (params) => MEMBERS.get(params.member)?.source.close()),
 } satisfies AdminRequestGroup<Runtime>;
 
 export const REMOTE_REQUESTS = onceStarted(REQUESTS);
@@ -170,8 +166,8 @@ async function publishCalls({ topic: name, calls, records, firstSentMs }: Publis
 }
 
 /** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */
-function takesEvents({ host: { isStopping, pipelines }, isOwnCall }: Context, name: string): boolean {
-  if (!isStopping) return true;
+function takesEvents({ host: { refusesCalls, pipelines }, isOwnCall }: Context, name: string): boolean {
+  if (!refusesCalls) return true;
   const isHandling = pipelines.status().pipelines.some(hasCalls);
   return isHandling && (isOwnCall === true || !pipelines.isInMemory(name)) && pipelines.admits(name, 'publish');
 }
@@ -223,25 +219,18 @@ async function* deliveriesOf(
   options: ConsumerOptions,
   signal: AbortSignal,
 ): AsyncGenerator<DeliveriesPiece> {
-  const consumer = await host.consumer(name, { ...options, ack: 'manual' });
-  const id = randomUUID();
-  const out: RemoteConsumer['out'] = new Map();
-  const close = (): Promise<void> => consumer.close().catch(() => {}); // the event log has closed
-  CONSUMERS.set(id, { consumer, out });
+  const source = await host.joinGroup(name, options);
+  const warn = (text: string): void => host.warn(`consumer ${options.group} of topic ${name} ${text}`);
+  const relayed = new RelayedMember(source, options.unackedMax ?? PULL_MAX, warn);
+  const close = (): Promise<void> => source.close().catch(() => {}); // the event log has closed
+  MEMBERS.set(relayed.id, relayed);
+  host.consumers.add(relayed, source.ended);
   signal.addEventListener('abort', close, { once: true });
   try {
-    let sent = 0;
-    for (
-      let pulled: Awaited<ReturnType<typeof consumer.pull>> = [];
-      pulled !== null && !signal.aborted;
-      pulled = await consumer.pull()
-    ) {
-      for (const delivery of pulled) out.set(sent++, delivery);
-      const records = recordsJsonOf(pulled.map(({ event }) => event));
-      yield { member: id, partitions: consumer.partitions, lag: consumer.lag, deliveries: pulled, records };
-    }
+    // The stop may have begun during the join.
+    if (!signal.aborted && !host.consumers.isEnding) yield* relayed.pieces();
   } finally {
     await close();
-    CONSUMERS.delete(id);
+    MEMBERS.delete(relayed.id);
   }
 }

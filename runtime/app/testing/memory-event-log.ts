@@ -7,9 +7,11 @@
  * `partitions`, and those for deduplication, retention and compaction.
  */
 
+import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { eventSelector } from '../../../core/events/erase/erased-records.ts';
 import { DedupeWindow } from '../../../core/events/topics/dedupe-window.ts';
+import { checkName } from '../../../core/events/topics/names.ts';
 import {
   type NamedSettings,
   TOPIC_DEFAULTS,
@@ -21,6 +23,8 @@ import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../
 import type { LocalTopics } from '../../events/pipeline/operations/maintenance/erase.ts';
 import { segmentSettingsOf } from '../../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../../events/topics/batches.ts';
+import type { ConsumerOptions } from '../../events/topics/consume/consumer-options.ts';
+import { type Decode, MemberSource } from '../../events/topics/consume/member-source.ts';
 import { PUBLISH_EVENTS_MAX } from '../../events/topics/topic-log.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import { PartitionCleanup } from './model-cleanup.ts';
@@ -69,6 +73,31 @@ export class MemoryEventLog implements EventLogAccess {
     const kept = this.#kept.get(name);
     if (kept === undefined) throw new RangeError(`there is no topic ${name}`);
     return modelReader(this.#topics.get(name) ?? this.#open(name, kept, 'start'));
+  }
+
+  /** For `consume`. A group has one member here, so no partition ever moves. */
+  async join(name: string, { group, from = 'start' }: ConsumerOptions, decode: Decode): Promise<MemberSource> {
+    const topic = this.#topics.get(name);
+    if (topic === undefined) throw new RangeError(`there is no topic ${name} with the propagator log or kafka`);
+    const partitions = [...topic.disk.keys()];
+    const reader = modelReader(topic);
+    const offsets = await Promise.all(partitions.map((partition) => reader.offsetAt(partition, from)));
+    const subscription = topic.subscribe(checkName('group', group), offsets);
+    const member = {
+      partitions,
+      pull: (max: number) => subscription.pull(max),
+      settle: (deliveries: readonly Delivery[]) => subscription.settle(deliveries),
+      isOut: () => !subscription.isClosed,
+      hurry: () => {},
+    };
+    return new MemberSource({
+      member,
+      decode,
+      lag: () => subscription.lag(),
+      seek: () => Promise.reject(new Error('a test topology cannot seek')),
+      close: () => subscription.close(),
+      onLeaving: () => {},
+    });
   }
 
   /** For `erase`. A topology cannot crash in the middle of one, so it keeps no intent. */

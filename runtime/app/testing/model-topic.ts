@@ -82,6 +82,9 @@ interface Offsets {
   readonly beyond: readonly (number | OffsetRange)[];
 }
 
+/** Where a new group begins. A list has an offset for each partition. */
+type Beginning = 'start' | 'end' | readonly number[];
+
 const NO_OFFSETS: Offsets = { offset: 0, beyond: [] };
 
 export class ModelTopic implements Propagator {
@@ -238,7 +241,7 @@ export class ModelTopic implements Propagator {
   }
 
   /** @throws Error for a second member of a group */
-  subscribe(group: string, from = this.#options.from ?? 'start'): ModelSubscription {
+  subscribe(group: string, from: Beginning = this.#options.from ?? 'start'): ModelSubscription {
     if (this.groups.get(group)?.isClosed === false) throw new Error(`group ${group} already reads topic ${this.topic}`);
     const subscription = new ModelSubscription(this, group, from);
     this.groups.set(group, subscription);
@@ -325,12 +328,13 @@ export class ModelSubscription implements Subscription {
   #assigned = 0;
   readonly #listeners = new Set<() => void>();
 
-  constructor(topic: ModelTopic, group: string, from: 'start' | 'end') {
+  constructor(topic: ModelTopic, group: string, from: Beginning) {
     this.#topic = topic;
     this.#group = group;
     this.#next = Array.from({ length: topic.partitions }, (_, partition) => {
       const path = this.#path(partition);
-      const offset = from === 'end' ? topic.highWater(partition) : topic.clean(partition);
+      const ends = { start: topic.clean(partition), end: topic.highWater(partition) };
+      const offset = typeof from === 'string' ? ends[from] : (from[partition] ?? ends.start);
       if ((from === 'end' || offset > 0) && topic.znodes.text(path) === null)
         putJson(topic.znodes, path, { ...NO_OFFSETS, offset });
       return this.#place(partition).offset;

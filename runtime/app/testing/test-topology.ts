@@ -29,6 +29,15 @@ import type { Config } from '../../events/pipeline/base/config/pipeline-config.t
 import type { PipelinesStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
 import { parentsOf } from '../../events/shared/znodes.ts';
+import { consume } from '../../events/topics/consume/consume.ts';
+import type {
+  ConsumeBatch,
+  ConsumeOptions,
+  ConsumeResult,
+  ConsumerOptions,
+  ConsumeWork,
+} from '../../events/topics/consume/consumer-options.ts';
+import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
 import { readHandler, withHandlers } from '../define-app/app-config.ts';
@@ -151,6 +160,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       faults,
       calls,
       frameMs,
+      eventLog,
       pipelines,
       config: config.config,
       stop,
@@ -171,6 +181,7 @@ interface TopologyParts {
   readonly faults: InjectedFaults;
   readonly calls: RunningCalls;
   readonly frameMs: number;
+  readonly eventLog: MemoryEventLog;
   readonly pipelines: Pipelines;
   readonly config: Config;
   readonly stop: () => void;
@@ -190,6 +201,7 @@ export class TestTopology extends Operations {
   readonly #localCalls = new LocalCalls((text) => this.#parts.record.log.warn(text));
   readonly #parts: TopologyParts;
   readonly #host: OperationHost;
+  readonly #consumers = new OpenConsumers();
   /** When the last `play` began. */
   #playedMs: number;
 
@@ -331,6 +343,35 @@ export class TestTopology extends Operations {
   }
 
   /**
+   * Like `Runtime.consume`, for a topic with the propagator `log` or `kafka`. A batch waits on the virtual clock, and a group has one
+   * subscription at a time.
+   *
+   * @example
+   * const shop = await testTopology({ propagator: 'log', topics: { orders: {} } });
+   * const sizes = [];
+   * shop.consume('orders', { group: 'bulk', batch: { max: 500, ms: 1000 } }, (events) => sizes.push(events.length)).subscribe();
+   * await shop.publish('orders', [{ type: 'order' }, { type: 'order' }]);
+   * await shop.advance(1000);
+   * sizes; // → [2]
+   * await shop.close();
+   */
+  consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    const { clock, eventLog, pipelines, record } = this.#parts;
+    const join = async (name: string, given: ConsumerOptions) => {
+      const source = await eventLog.join(name, given, (pulled) => pipelines.decode(name, pulled));
+      const life = pipelines.events(name).subscribe({ complete: source.end });
+      void source.ended.then(() => life.unsubscribe());
+      return source;
+    };
+    const warn = (text: string): void => record.log.warn(text);
+    return consume({ consumers: this.#consumers, clock, join, warn }, topic, options, work);
+  }
+
+  /**
    * Clears the recorded events and log lines, so that a long test stays below `eventsMax`. The pipelines are not
    * affected.
    *
@@ -426,7 +467,7 @@ export class TestTopology extends Operations {
    * await next.close();
    */
   async close(): Promise<void> {
-    await this.#parts.pipelines.close();
+    await Promise.all([this.#consumers.finish('all'), this.#parts.pipelines.close()]);
     this.#parts.stop();
   }
 }

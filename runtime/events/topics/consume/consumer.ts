@@ -8,50 +8,29 @@
  * With `ack: 'manual'`, only acknowledged deliveries are committed, and the next loop or subscription gets the others
  * first. Otherwise an event is settled when the loop asks for the next one, so only the event at which you left the
  * loop is redelivered.
+ *
+ * A stop ends the loops and completes the observable. Then it waits for the open deliveries: those that the program has got and not
+ * settled. It does not wait for those of a loop or a subscriber that has left, because most of them will never be acknowledged.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Observable, Subscriber } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
-import {
-  EventDataError,
-  type EventOf,
-  readEvent,
-  type TopicRef,
-  topicName,
-} from '../../../../core/hooks/topic-definition.ts';
-import { from, Observable as RxObservable } from '../../../kit/rxjs.ts';
-
-const PULL_MAX = 256;
-export const UNACKED_MAX = 100_000;
-/** A consumer that has waited this long for an acknowledgment says so. */
-const STALL_MS = 30_000;
-
-/** Options for consuming a topic in a consumer group. */
-export interface ConsumerOptions {
-  /** Members of one group share the partitions; every group sees every event. */
-  readonly group: string;
-  /** Where the group starts if it has never committed an offset. Default `start`. */
-  readonly from?: TopicPlace;
-  /** How many bytes to prefetch. */
-  readonly prefetchBytes?: number;
-  /**
-   * `manual` commits a delivery when you call its `ack`. `auto` commits it when you take the next one. Default `auto`.
-   */
-  readonly ack?: 'auto' | 'manual';
-  /** With `ack: 'manual'`, delivery pauses while this many events are unacknowledged. Default 256. */
-  readonly unackedMax?: number;
-  /**
-   * Called for an event that does not match the topic's definition; the event is then skipped. By default, the consumer
-   * throws at that event.
-   */
-  readonly onInvalid?: (error: EventDataError, delivery: Delivery) => unknown;
-}
+import { EventDataError, type EventOf, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { observable, Observable as RxObservable } from '../../../kit/rxjs.ts';
+import { Acks } from './acks.ts';
+import { type ConsumerOptions, PULL_MAX, STALL_MS, STOP_TIMEOUT_MS } from './consumer-options.ts';
+import type { DeliverySource } from './delivery-source.ts';
+import { type OpenConsumers, settlesWithin } from './open-consumers.ts';
+import { readDelivery, reportInvalid } from './typed-deliveries.ts';
 
 export interface Acknowledgeable {
-  /** Marks the delivery as done, and resolves after the commit. You don't have to await it. Idempotent. */
+  /**
+   * Marks the delivery as done, and resolves after the commit. If the consumer has closed or lost the partition, it commits nothing,
+   * and logs a warning. You don't have to await it. Idempotent.
+   */
   readonly ack: () => Promise<void>;
 }
 
@@ -60,35 +39,29 @@ export type DeliveryOf<Topic, Ack = 'auto'> = Delivery & { readonly event: Event
     ? Acknowledgeable
     : unknown);
 
-/** A member of a group, in this process or in another. */
-export interface DeliverySource {
-  partitions(): readonly number[];
-  lag(): number;
-  /** Waits for at least one delivery. Returns null once closed. Calls must not overlap. */
-  pull(max: number): Promise<readonly Delivery[] | null>;
-  /**
-   * Whether the delivery is outstanding. False once it is settled, its partition has moved, or the group has seeked.
-   */
-  isOut(delivery: Delivery): boolean;
-  settle(deliveries: readonly Delivery[]): Promise<void>;
-  seek(to: TopicPlace, partition?: number): Promise<void>;
-  close(): Promise<void>;
-  /** Resolves once `pull` will only return null. */
-  readonly ended: Promise<unknown>;
+/** A subscriber or a loop. */
+interface Reader {
+  readonly closed: boolean;
 }
 
-/** @throws TypeError, RangeError. A misspelled `ack` would otherwise commit events that were never handled. */
-export function checkConsumerOptions({ ack = 'auto', unackedMax = PULL_MAX }: ConsumerOptions): void {
-  if (ack !== 'auto' && ack !== 'manual')
-    throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
-  if (!Number.isInteger(unackedMax) || unackedMax < 1 || unackedMax > UNACKED_MAX)
-    throw new RangeError(`unackedMax: expected a whole number from 1 to ${UNACKED_MAX}, found ${unackedMax}`);
+const DEFAULT_ACK =
+  'commits each event as soon as its observable has emitted it, so a stop or a crash loses those that wait in concatMap or ' +
+  "other asynchronous work. Use consume(), which commits after the work, or set ack: 'auto' if the work is synchronous";
+const SECOND_READER =
+  'has a second subscriber, so each of them misses events. Operators such as partition subscribe twice: put share() before them';
+
+function stallText(unackedMax: number): string {
+  return (
+    `has waited ${STALL_MS / 1000} s for an ack, and delivers no more: ${unackedMax} deliveries are open (unackedMax). ` +
+    'Acknowledge also what you filter out, and keep buffers such as bufferCount below that limit, or use consume()'
+  );
 }
 
 interface ConsumerParts {
   readonly source: DeliverySource;
   readonly topic: TopicRef;
   readonly options: ConsumerOptions;
+  readonly consumers: OpenConsumers;
   readonly warn: (text: string) => void;
 }
 
@@ -110,33 +83,49 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   #filling: Promise<boolean> | null = null;
   /** In the order of delivery. */
   readonly #unacked = new Set<Delivery>();
+  /** The program has them, and a stop waits until they are settled. */
+  readonly #open = new Set<Delivery>();
   /** With `ack: 'auto'`: done, and not settled yet. */
   readonly #handled: Delivery[] = [];
+  readonly #acks: Acks;
+  readonly #stopping = new AbortController();
   #turn: NodeJS.Immediate | undefined;
   #handledCommit = Promise.resolve();
   #onRoom: (() => void) | null = null;
-  #lastCommit: Promise<unknown> = Promise.resolve();
-  #loops = 0;
+  #onIdle: (() => void) | null = null;
+  #finishing: Promise<boolean> | null = null;
+  /** The newest subscriber, or loop with `ack: 'manual'`. */
+  #reader: Reader | null = null;
+  #seeks = 0;
   #hasEnded = false;
-  #hasWarned = false;
+  readonly #warned = new Set<string>();
 
   /** Use `runtime.consumer`. */
   constructor(parts: ConsumerParts) {
+    const { source, consumers } = parts;
     this.topic = topicName(parts.topic);
     this.group = parts.options.group;
     this.#parts = parts;
-    this.#source = parts.source;
-    this.deliveries$ = this.#isManual
-      ? from(this)
-      : new RxObservable<Item>((subscriber) => {
-          this.#emit(subscriber).then(
-            () => subscriber.complete(),
-            (error) => subscriber.error(error),
-          );
-        });
-    void parts.source.ended.then(() => {
+    this.#source = source;
+    this.#acks = new Acks(source, (text) => this.#warn(text));
+    this.deliveries$ = new RxObservable<Item>((subscriber) => {
+      this.#emit(subscriber).then(
+        () => subscriber.complete(),
+        (error) => subscriber.error(error),
+      );
+      return () => this.#onLeft(subscriber);
+    });
+    // RxJS's `from` prefers this to the iterator, which it would take for a loop that waits for its work.
+    Object.defineProperty(this, observable, { value: () => this.deliveries$ });
+    consumers.add({ isWork: false, finish: () => (this.#finishing ??= this.#finish()) }, source.ended);
+    source.onChange(() => {
+      for (const delivery of this.#open) if (!source.isOut(delivery)) this.#open.delete(delivery);
+      this.#checkIdle();
+    });
+    void source.ended.then(() => {
       this.#hasEnded = true;
       this.#onRoom?.();
+      this.#onIdle?.();
     });
   }
 
@@ -152,24 +141,29 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
 
   /** Waits for events and returns 1 to `max` of them, or null once closed. You must `settle` them yourself. */
   async pull(max: number = PULL_MAX): Promise<readonly Item[] | null> {
-    while (await this.#ready(max)) {
-      const pulled = this.#left.splice(0, max).filter((delivery) => this.#isOut(delivery));
-      if (pulled.length > 0) return pulled;
-    }
-    return null;
+    // Without a limit on unsettled deliveries, a program that settles none would fill the memory.
+    if (!this.#isManual) this.#open.clear();
+    const pulled = await this.#take(max);
+    for (const delivery of pulled ?? []) this.#open.add(delivery);
+    return pulled;
   }
 
   /** Commits these deliveries as consumed. */
   settle(deliveries: readonly Delivery[]): Promise<void> {
-    for (const delivery of deliveries) this.#unacked.delete(delivery);
+    for (const delivery of deliveries) {
+      this.#unacked.delete(delivery);
+      this.#open.delete(delivery);
+    }
     this.#onRoom?.();
-    const commit = this.#source.settle(deliveries);
-    this.#lastCommit = commit.catch(() => {}); // the caller gets the error
+    const commit = this.#acks.send(deliveries);
+    this.#checkIdle();
     return commit;
   }
 
   /** Moves the group to another position, in one partition or in all of them. */
   seek(to: TopicPlace, partition?: number): Promise<void> {
+    void this.#settleHandled();
+    this.#seeks += 1;
     return this.#source.seek(to, partition);
   }
 
@@ -179,7 +173,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
 
   /** Commits what was acknowledged, and leaves the group. Unsettled events go to the other members. Idempotent. */
   async close(): Promise<void> {
-    if (this.#isManual) await this.#lastCommit;
+    if (this.#isManual) await this.#acks.settled();
     else void this.#settleHandled();
     await this.#source.close();
   }
@@ -188,28 +182,49 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     return this.#parts.options.ack === 'manual';
   }
 
-  #warnOfDefaultAck(): void {
-    if (this.#parts.options.ack === undefined && !this.#hasWarned) {
-      this.#hasWarned = true;
-      this.#parts.warn(
-        `consumer ${this.group} of topic ${this.topic} commits each event as soon as deliveries$ has emitted it, ` +
-          'so a crash loses those that wait in concatMap or other asynchronous work. ' +
-          "Set ack: 'manual' and call ack() after the work, or ack: 'auto' if the work is synchronous",
-      );
-    }
+  #warn(text: string): void {
+    this.#parts.warn(`consumer ${this.group} of topic ${this.topic} ${text}`);
+  }
+
+  #warnOnce(text: string): void {
+    if (!this.#warned.has(text)) this.#warn(text);
+    this.#warned.add(text);
+  }
+
+  /** With `ack: 'manual'`, the new reader replaces the last one, and starts with what that has not acknowledged. */
+  async #begin(reader: Reader): Promise<void> {
+    const last = this.#reader;
+    this.#reader = reader;
+    if (this.#isManual) this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
+    if (last === null) return;
+    // An operator may subscribe again just before it unsubscribes. A whole turn later, a replaced reader has completed.
+    queueMicrotask(() => last.closed || this.#warnOnce(SECOND_READER));
+    // Otherwise `retry()` would block the thread for as long as an event fails.
+    await nextTurn();
+  }
+
+  #isReading(reader: Reader): boolean {
+    return !reader.closed && (reader === this.#reader || !this.#isManual);
+  }
+
+  #onLeft(reader: Reader): void {
+    if (reader !== this.#reader || this.#stopping.signal.aborted) return;
+    this.#open.clear();
+    this.#checkIdle();
   }
 
   /** Takes nothing ahead, because the next subscriber can begin at any moment, as with `retry()`. */
   async #emit(subscriber: Subscriber<Item>): Promise<void> {
-    this.#warnOfDefaultAck();
-    if (++this.#loops > 1) await nextTurn(); // as in `#untilAcked`
-    while (!subscriber.closed && (await this.#ready(PULL_MAX)) && !subscriber.closed) {
+    if (this.#parts.options.ack === undefined) this.#warnOnce(DEFAULT_ACK);
+    await this.#begin(subscriber);
+    while (this.#isReading(subscriber) && (await this.#ready(PULL_MAX)) && this.#isReading(subscriber)) {
       const delivery = this.#left[0];
-      if (delivery !== undefined && this.#isOut(delivery)) {
+      if (delivery !== undefined && this.#mayDeliver(delivery)) {
+        this.#open.add(delivery);
         subscriber.next(delivery);
         // An operator may have thrown.
-        if (subscriber.closed) break;
-        this.#noteHandled(delivery);
+        if (!this.#isReading(subscriber)) break;
+        if (!this.#isManual) this.#noteHandled(delivery);
       }
       this.#left.shift();
       if (this.#left.length === 0) await this.#settleHandled();
@@ -218,31 +233,77 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   }
 
   async *#untilAcked(): AsyncGenerator<Item> {
-    // An earlier loop may still wait here although its subscriber has gone.
-    const loop = ++this.#loops;
-    this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
-    // Otherwise `retry()` would block the thread for as long as an event fails.
-    if (loop > 1) await nextTurn();
-    while ((await this.#ready(PULL_MAX)) && loop === this.#loops) {
-      const delivery = this.#left.shift();
-      if (delivery !== undefined && this.#isOut(delivery)) yield delivery;
+    const loop = { closed: false };
+    try {
+      await this.#begin(loop);
+      while ((await this.#ready(PULL_MAX)) && this.#isReading(loop)) {
+        const delivery = this.#left.shift();
+        if (delivery === undefined || !this.#mayDeliver(delivery)) continue;
+        this.#open.add(delivery);
+        yield delivery;
+      }
+    } finally {
+      loop.closed = true;
+      this.#onLeft(loop);
     }
   }
 
   async *#settling(): AsyncGenerator<Item> {
-    for (let pulled = await this.pull(); pulled !== null; pulled = await this.pull()) {
-      let handled = 0;
+    for (let pulled = await this.#take(PULL_MAX); pulled !== null; pulled = await this.#take(PULL_MAX)) {
+      let passed = 0;
       try {
         for (const delivery of pulled) {
-          if (this.#isOut(delivery)) yield delivery;
-          handled += 1;
-          this.#noteHandled(delivery);
+          if (this.#stopping.signal.aborted) return;
+          if (this.#mayDeliver(delivery)) {
+            const seeks = this.#seeks;
+            this.#open.add(delivery);
+            yield delivery;
+            // A loop that seeks expects no commit of its event, and needs no warning.
+            if (seeks === this.#seeks || this.#source.isOut(delivery)) this.#noteHandled(delivery);
+          }
+          passed += 1;
         }
       } finally {
-        this.#left = [...pulled.slice(handled), ...this.#left];
-        await this.#settleHandled();
+        const rest = pulled.slice(passed);
+        this.#left = [...rest, ...this.#left];
+        for (const delivery of rest) this.#open.delete(delivery);
+        const commit = this.#settleHandled();
+        this.#checkIdle();
+        await commit;
       }
     }
+  }
+
+  async #take(max: number): Promise<readonly Item[] | null> {
+    while (await this.#ready(max)) {
+      const taken = this.#left.splice(0, max).filter((delivery) => this.#mayDeliver(delivery));
+      if (taken.length > 0) return taken;
+    }
+    return null;
+  }
+
+  async #finish(): Promise<boolean> {
+    const { stopTimeoutMs = STOP_TIMEOUT_MS } = this.#parts.options;
+    const idle = new Promise<void>((resolve) => {
+      this.#onIdle = resolve;
+    });
+    this.#stopping.abort();
+    this.#checkIdle();
+    const isInTime = await settlesWithin(
+      idle.then(() => this.#acks.settled()),
+      stopTimeoutMs,
+    );
+    if (isInTime || this.#open.size === 0) return true;
+    const count = `${this.#open.size} ${this.#open.size === 1 ? 'delivery' : 'deliveries'}`;
+    this.#warn(`has ${count} open after ${stopTimeoutMs} ms (stopTimeoutMs): the stop leaves them to the group`);
+    return false;
+  }
+
+  /** Tells a stop when nothing is open: that of this runtime, or of the process that has the topic. */
+  #checkIdle(): void {
+    if (this.#open.size > 0) return;
+    this.#source.release(this.#source.leaving());
+    this.#onIdle?.();
   }
 
   /** A loop that awaits nothing has handled all events before the next turn, and settles them at once. */
@@ -259,21 +320,24 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   }
 
   /** A delivery that is skipped frees its room. */
-  #isOut(delivery: Delivery): boolean {
-    if (this.#source.isOut(delivery)) return true;
+  #mayDeliver(delivery: Delivery): boolean {
+    if (this.#source.isOut(delivery) && !this.#source.leaving().includes(delivery.partition)) return true;
     if (this.#unacked.delete(delivery)) this.#onRoom?.();
     return false;
   }
 
-  /** Waits until something can be delivered. @returns false once closed */
+  /** Waits until something can be delivered. @returns false once closed, and during a stop */
   async #ready(max: number): Promise<boolean> {
-    while (this.#left.length === 0) {
-      this.#filling ??= this.#fill(max).finally(() => {
-        this.#filling = null;
-      });
+    const { signal } = this.#stopping;
+    while (this.#left.length === 0 && !signal.aborted) {
+      this.#filling ??= raceAbort(this.#fill(max), signal)
+        .catch((error: unknown) => (signal.aborted ? false : Promise.reject(error)))
+        .finally(() => {
+          this.#filling = null;
+        });
       if (!(await this.#filling)) return false;
     }
-    return true;
+    return !signal.aborted;
   }
 
   async #fill(max: number): Promise<boolean> {
@@ -283,17 +347,16 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
       if (pulled === null) return false;
       this.#unread = [...pulled];
     }
-    const { topic, options } = this.#parts;
     const unread = this.#unread;
     let read = 0;
     try {
       for (const delivery of unread) {
-        const reading = typeof topic === 'string' ? delivery.event : readEvent(topic, delivery.event);
-        const event = reading instanceof Promise ? await reading : reading;
-        if (!(event instanceof EventDataError)) this.#deliver(delivery, event);
+        const reading = readDelivery(this.#parts.topic, delivery);
+        const checked = reading instanceof Promise ? await reading : reading;
+        if (!(checked instanceof EventDataError)) this.#deliver(checked);
         // The events before it come first.
         else if (this.#left.length > 0) break;
-        else if (this.#source.isOut(delivery)) await this.#skip(delivery, event, options);
+        else if (this.#source.isOut(delivery)) await this.#skip(delivery, checked);
         read += 1;
       }
     } finally {
@@ -302,15 +365,13 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     return true;
   }
 
-  async #skip(delivery: Delivery, error: EventDataError, { onInvalid }: ConsumerOptions): Promise<void> {
-    error.message = `the event at offset ${delivery.offset} of partition ${delivery.partition} ${error.message}`;
-    if (onInvalid === undefined) throw Object.assign(error, { message: `${error.message} (set onInvalid to skip it)` });
-    await onInvalid(error, delivery);
+  async #skip(delivery: Delivery, error: EventDataError): Promise<void> {
+    await reportInvalid(delivery, error, this.#parts.options);
     void this.settle([delivery]);
   }
 
-  #deliver(delivery: Delivery, event: CloudEvent): void {
-    let item = event === delivery.event ? delivery : { ...delivery, event };
+  #deliver(delivery: Delivery): void {
+    let item = delivery;
     if (this.#isManual) {
       let commit: Promise<void> | undefined;
       const ack = (): Promise<void> => {
@@ -328,11 +389,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   async #room(): Promise<number> {
     const { unackedMax = PULL_MAX } = this.#parts.options;
     while (this.#unacked.size >= unackedMax && !this.#hasEnded) {
-      const text = `consumer ${this.group} of topic ${this.topic} has waited ${STALL_MS / 1000} s for an ack`;
-      const stall = setTimeout(
-        () => this.#parts.warn(`${text}: ${unackedMax} deliveries are open (unackedMax)`),
-        STALL_MS,
-      ).unref();
+      const stall = setTimeout(() => this.#warn(stallText(unackedMax)), STALL_MS).unref();
       await new Promise<void>((resolve) => {
         this.#onRoom = resolve;
       });

@@ -4,7 +4,7 @@
  *     join, leave ─▶ the coordinator's decision, for Kafka clients too (core/events/kafka/groups/modern-group.ts) ─▶ one transaction: the
  *     group's znode with the next generation, and the offset of each partition that moves, under its new member ─▶ partitions granted
  *
- * Only partitions that move pause. Each is revoked first; then the group waits for open commits and transactions of its offset. It is
+ * Only partitions that move pause. Each is revoked first, after the running work of a `consume`; then the group waits for open commits and transactions of its offset. It is
  * granted once the transaction is applied, which also commits what the old member had settled. Unsettled events are delivered again, to
  * the new member. Later commits of the old one are refused, because the offset's znode has another version and another member.
  */
@@ -431,6 +431,10 @@ export class ConsumerGroup {
     const moved = this.#toGrant(before, after);
     this.#generation = state.generation;
     if (moved.length === 0 && Object.keys(state.members).sort().join() === [...names].sort().join()) return true;
+    const finishing = [...this.#members.values()].flatMap((member) =>
+      moved.flatMap((index) => (member.cursor(index) === null ? [] : (member.beforeMove?.(index) ?? []))),
+    );
+    if (finishing.length > 0) await Promise.all(finishing);
     const startedMs = clock.elapsedMs();
     for (const index of moved) for (const member of this.#members.values()) this.#release(index, member);
     return await this.#withLocks(moved, async () => {

@@ -54,6 +54,8 @@ interface MemberOptions {
 }
 
 export class Member extends GroupMember<PartitionCursor> implements NotingSubscription {
+  /** If set, a rebalance awaits it before it takes a partition. It must settle when the partition is revoked, and never reject. */
+  beforeMove: ((partition: number) => Promise<void>) | null = null;
   readonly #options: MemberOptions;
   #closing: Promise<void> | null = null;
   #isServing = false;

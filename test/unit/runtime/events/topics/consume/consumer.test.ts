@@ -1,7 +1,10 @@
+import { mock } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { firstValueFrom, retry, tap } from 'rxjs';
+import { bufferCount, firstValueFrom, from, merge, partition, repeat, retry, share, take, tap } from 'rxjs';
 import type { Delivery } from '../../../../../../core/events/contracts.ts';
-import { type DeliverySource, EventConsumer } from '../../../../../../runtime/events/topics/consume/consumer.ts';
+import { EventConsumer } from '../../../../../../runtime/events/topics/consume/consumer.ts';
+import type { DeliverySource } from '../../../../../../runtime/events/topics/consume/delivery-source.ts';
+import { OpenConsumers } from '../../../../../../runtime/events/topics/consume/open-consumers.ts';
 import { collect } from '../../../../../support/collect.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -14,8 +17,12 @@ const source: DeliverySource = {
   lag: () => 0,
   pull: async () => null,
   isOut: () => false,
-  settle: done,
+  settle: async () => true,
   seek: done,
+  handOverWithin() {},
+  leaving: () => [],
+  release() {},
+  onChange() {},
   close: done,
   ended: done(),
 };
@@ -24,10 +31,17 @@ t('a subscriber that has not chosen an ack is warned once, and a loop never', as
   for (const ack of [undefined, 'auto', 'manual'] as const) {
     const warnings: string[] = [];
     const options = { group: 'g', ...(ack && { ack }) };
-    const consumer = new EventConsumer({ source, topic: 't', options, warn: (text) => warnings.push(text) });
+    const consumer = new EventConsumer({
+      source,
+      topic: 't',
+      options,
+      consumers: new OpenConsumers(),
+      warn: (text) => warnings.push(text),
+    });
     await collect(consumer);
     assert.is(warnings.length, 0);
-    await consumer.deliveries$.forEach(done);
+    await from(consumer).forEach(done);
+    assert.is(warnings.length, ack === undefined ? 1 : 0);
     await consumer.deliveries$.forEach(done);
     assert.is(warnings.length, ack === undefined ? 1 : 0);
   }
@@ -41,6 +55,7 @@ function fed(ack: 'auto' | 'manual' = 'auto') {
   let isClosed = false;
   const feed: DeliverySource = {
     ...source,
+    ended: new Promise(() => {}),
     isOut: () => !isClosed,
     async pull() {
       if (batches.length === 0 && !isClosed)
@@ -51,18 +66,27 @@ function fed(ack: 'auto' | 'manual' = 'auto') {
     },
     async settle(deliveries) {
       if (!isClosed) settled.push(...deliveries.map(({ offset }) => offset));
+      return !isClosed;
     },
     async close() {
       isClosed = true;
       wake();
     },
   };
-  const consumer = new EventConsumer({ source: feed, topic: 't', options: { group: 'g', ack }, warn() {} });
+  const [consumers, warnings] = [new OpenConsumers(), [] as string[]];
+  const options = { group: 'g', ack, unackedMax: 4, stopTimeoutMs: 100_000 };
+  const consumer = new EventConsumer({
+    source: feed,
+    topic: 't',
+    options,
+    consumers,
+    warn: (text) => warnings.push(text),
+  });
   function send(...offsets: number[]): void {
     batches.push(offsets.map((offset) => ({ offset }) as Delivery));
     wake();
   }
-  return { consumer, settled, send };
+  return { consumer, consumers, settled, send, warnings };
 }
 
 for (const later of [[], [3]])
@@ -112,6 +136,51 @@ t('close() inside a loop or a subscriber commits the events before the current o
     else await consumer.deliveries$.forEach(closeAtTwo);
     assert.equal(settled, [0, 1]);
   }
+});
+
+for (const ack of ['auto', 'manual'] as const)
+  t(`with ack ${ack}, a second subscriber gets a warning that names share, and a repeated one does not`, async () => {
+    const { consumer, send, warnings } = fed(ack);
+    send(0, 1, 2);
+    await consumer.deliveries$.pipe(take(1), repeat(2)).forEach(done);
+    await firstValueFrom(merge(...partition(consumer.deliveries$.pipe(share()), Boolean)));
+    assert.equal(warnings, []);
+    const both = merge(...partition(consumer.deliveries$, Boolean)).subscribe();
+    await eventually(() => warnings.length > 0);
+    both.unsubscribe();
+    assert.match(warnings.join(), /^consumer g of topic t has a second subscriber.*share\(\)/);
+  });
+
+t('a consumer that waits at unackedMax logs the usual causes', async () => {
+  const { consumer, send, warnings } = fed('manual');
+  send(0, 1, 2, 3);
+  mock.timers.enable({ apis: ['setTimeout'] });
+  try {
+    consumer.deliveries$.pipe(bufferCount(5)).subscribe();
+    await nextTurn();
+    mock.timers.tick(10_000);
+  } finally {
+    mock.timers.reset();
+  }
+  assert.match(warnings.join(), /4 deliveries are open \(unackedMax\).*filter out.*bufferCount/);
+});
+
+t("a stop waits for a loop's body, and starts no further event", async () => {
+  const { consumer, consumers, settled, send } = fed();
+  send(0, 1, 2);
+  let stopped: Promise<number[]> | undefined;
+  for await (const _ of consumer) {
+    stopped = consumers.finish('all').then(() => [...settled]);
+    await nextTurn();
+  }
+  assert.equal(await stopped, [0]);
+});
+
+t('a stop does not wait for the deliveries of a subscriber that has left', async () => {
+  const { consumer, consumers, send } = fed('manual');
+  send(0, 1, 2);
+  await firstValueFrom(consumer.deliveries$);
+  assert.is(await consumers.finish('all'), true);
 });
 
 t.run();

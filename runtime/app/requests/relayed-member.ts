@@ -1,0 +1,157 @@
+/**
+ * A member of a consumer group whose reader is in another process (remote/remote-member.ts). It sends deliveries ahead, up to
+ * `unackedMax`, and tells the reader which of them it has lost, and which partitions wait for its release.
+ */
+
+import { randomUUID } from 'node:crypto';
+import type { Delivery } from '../../../core/events/contracts.ts';
+import { recordsJsonOf } from '../../../core/events/envelope/record-json.ts';
+import { PULL_MAX, STOP_TIMEOUT_MS } from '../../events/topics/consume/consumer-options.ts';
+import type { DeliverySource } from '../../events/topics/consume/delivery-source.ts';
+import { type OpenConsumer, settlesWithin } from '../../events/topics/consume/open-consumers.ts';
+import type { DeliveriesPiece } from '../remote/messages.ts';
+
+export class RelayedMember implements OpenConsumer {
+  /** Random, and only its reader knows it. */
+  readonly id = randomUUID();
+  readonly source: DeliverySource;
+  isWork = false;
+  readonly #unackedMax: number;
+  readonly #warn: (text: string) => void;
+  /** Deliveries that are sent and not acknowledged, by their number. */
+  readonly #out = new Map<number, Delivery>();
+  #sent = 0;
+  #unsent: readonly Delivery[] = [];
+  #isPulling = false;
+  #hasChanged = false;
+  #end: { readonly error?: unknown } | null = null;
+  #wake = (): void => {};
+  #stopTimeoutMs = STOP_TIMEOUT_MS;
+  /** During a stop, the partitions in which the reader may still be working. */
+  #awaited: Set<number> | null = null;
+  #commits = 0;
+  #onFinished = (): void => {};
+  #finishing: Promise<boolean> | null = null;
+
+  constructor(source: DeliverySource, unackedMax: number, warn: (text: string) => void) {
+    this.source = source;
+    this.#unackedMax = unackedMax;
+    this.#warn = warn;
+    source.onChange(() => this.#onChange());
+    void source.ended.then(() => this.#endWith({}));
+  }
+
+  /** The first piece comes at once. Ends when the source does. */
+  async *pieces(): AsyncGenerator<DeliveriesPiece> {
+    while (this.#end === null) {
+      yield this.#nextPiece();
+      while (this.#end === null && !this.#hasChanged && this.#unsent.length === 0) {
+        this.#pull();
+        await new Promise<void>((resolve) => (this.#wake = resolve));
+      }
+    }
+    if ('error' in this.#end) throw this.#end.error;
+  }
+
+  /** Resolves after the commit, with the numbers that were not outstanding. */
+  async acknowledge(numbers: readonly number[]): Promise<readonly number[]> {
+    const deliveries: Delivery[] = [];
+    const lost: number[] = [];
+    for (const number of numbers) {
+      const delivery = this.#out.get(number);
+      if (delivery !== undefined && this.source.isOut(delivery)) deliveries.push(delivery);
+      else lost.push(number);
+      this.#out.delete(number);
+    }
+    this.#wake();
+    this.#commits += 1;
+    try {
+      await this.source.settle(deliveries);
+      return lost;
+    } finally {
+      this.#commits -= 1;
+      this.#checkFinished();
+    }
+  }
+
+  /** The reader is a `consume`. */
+  handOverWithin(ms: number): void {
+    this.isWork = true;
+    this.#stopTimeoutMs = ms;
+    this.source.handOverWithin(ms);
+  }
+
+  release(partitions: readonly number[]): void {
+    this.source.release(partitions);
+    for (const partition of partitions) this.#awaited?.delete(partition);
+    this.#checkFinished();
+  }
+
+  /** A reader that is late is not this process's failure, so it always resolves with true. */
+  finish(): Promise<boolean> {
+    this.#finishing ??= this.#finish();
+    return this.#finishing;
+  }
+
+  async #finish(): Promise<true> {
+    const finished = new Promise<void>((resolve) => (this.#onFinished = resolve));
+    this.#awaited = new Set(this.source.partitions());
+    this.#onChange();
+    const ms = this.#stopTimeoutMs;
+    if (!(await settlesWithin(finished, ms)))
+      this.#warn(`has not acknowledged its events within ${ms} ms of the stop, so the group gets them again`);
+    return true;
+  }
+
+  /** A reader of an older version releases nothing, and is finished when it has acknowledged everything. */
+  #checkFinished(): void {
+    const awaited = this.#awaited;
+    if (awaited === null) return;
+    const isOpen = (delivery: Delivery): boolean => awaited.has(delivery.partition) && this.source.isOut(delivery);
+    if (this.#end !== null || (this.#commits === 0 && ![...this.#out.values()].some(isOpen))) this.#onFinished();
+  }
+
+  #nextPiece(): DeliveriesPiece {
+    const { source } = this;
+    const isStopping = this.#awaited !== null;
+    const lost = this.#hasChanged ? [...this.#out].flatMap(([number, one]) => (source.isOut(one) ? [] : number)) : [];
+    for (const number of lost) this.#out.delete(number);
+    const deliveries = isStopping ? [] : this.#unsent.filter((delivery) => source.isOut(delivery));
+    for (const delivery of deliveries) this.#out.set(this.#sent++, delivery);
+    [this.#unsent, this.#hasChanged] = [[], false];
+    return {
+      member: this.id,
+      partitions: source.partitions(),
+      leaving: isStopping ? source.partitions() : source.leaving(),
+      lag: source.lag(),
+      lost,
+      deliveries,
+      records: recordsJsonOf(deliveries.map(({ event }) => event)),
+    };
+  }
+
+  #pull(): void {
+    const room = this.#unackedMax - this.#out.size;
+    if (this.#isPulling || room <= 0 || this.#awaited !== null) return;
+    this.#isPulling = true;
+    this.source.pull(Math.min(room, PULL_MAX)).then(
+      (pulled) => {
+        if (pulled === null) return this.#endWith({});
+        [this.#unsent, this.#isPulling] = [pulled, false];
+        this.#wake();
+      },
+      (error: unknown) => this.#endWith({ error }),
+    );
+  }
+
+  #onChange(): void {
+    this.#hasChanged = true;
+    this.#wake();
+    this.#checkFinished();
+  }
+
+  #endWith(end: { readonly error?: unknown }): void {
+    this.#end ??= end;
+    this.#onChange();
+  }
+}

@@ -1,0 +1,362 @@
+/**
+ * `consume`: calls a function for each event of a topic, and acknowledges the event when that call has ended. Each subscription is
+ * one member of the group:
+ *
+ *     wait for the last subscription ─▶ join ─▶ read, call, commit ─▶ running calls end ─▶ leave ─▶ complete or error
+ *
+ * A rejection, an unsubscribe and a stop all take that way out. Events that have not started stay with the group.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Subscriber } from 'rxjs';
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import { WorkQueue } from '../../../../core/events/groups/work-queue.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { EventDataError, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { isObservable, Observable } from '../../../kit/rxjs.ts';
+import { Acks } from './acks.ts';
+import {
+  type ConsumeBatch,
+  type ConsumeOptions,
+  type ConsumeResult,
+  type ConsumerOptions,
+  type ConsumeWork,
+  checkConsume,
+  PULL_MAX,
+  STALL_MS,
+  STOP_TIMEOUT_MS,
+  UNACKED_MAX,
+} from './consumer-options.ts';
+import type { DeliverySource } from './delivery-source.ts';
+import { type OpenConsumer, type OpenConsumers, settlesWithin } from './open-consumers.ts';
+import { nameOf, readDelivery, reportInvalid } from './typed-deliveries.ts';
+
+/** What `consume` needs from a runtime. */
+export interface ConsumeHost {
+  readonly consumers: OpenConsumers;
+  readonly clock: Clock;
+  readonly join: (topic: string, options: ConsumerOptions) => Promise<DeliverySource>;
+  readonly warn: (text: string) => void;
+}
+
+interface Plan {
+  readonly topic: TopicRef;
+  readonly options: ConsumeOptions<ConsumeBatch | undefined>;
+  readonly work: (events: unknown, context: { readonly signal: AbortSignal }) => unknown;
+}
+
+/** @throws TypeError or RangeError for invalid arguments */
+export function consume<Topic extends TopicRef, Batch extends ConsumeBatch | undefined, Result>(
+  host: ConsumeHost,
+  topic: Topic,
+  options: ConsumeOptions<Batch>,
+  work: ConsumeWork<Topic, Batch, Result>,
+): Observable<ConsumeResult<Result>> {
+  checkConsume(options, work);
+  // The topic's definition checks the events, and `batch` decides between one and a list.
+  const plan = { topic, options, work: work as Plan['work'] };
+  const name = `consumer ${options.group} of topic ${topicName(topic)}`;
+  const warn = (text: string): void => host.warn(`${name} ${text}`);
+  return new Observable((subscriber) => {
+    if (host.consumers.isEnding) {
+      warn('does not start, because the runtime is stopping');
+      return subscriber.complete();
+    }
+    const membership = new Membership(name, { ...host, warn }, plan, subscriber);
+    return () => membership.leave();
+  });
+}
+
+/** One subscription, from its join to its last commit. */
+class Membership implements OpenConsumer {
+  readonly isWork = true;
+  readonly #name: string;
+  readonly #host: ConsumeHost;
+  readonly #plan: Plan;
+  readonly #leaving = new AbortController();
+  /** Resolves once it has left the group. Never rejects. */
+  readonly #ended: Promise<void>;
+  #calls: Calls | null = null;
+  #finishing: Promise<boolean> | null = null;
+
+  constructor(name: string, host: ConsumeHost, plan: Plan, subscriber: Subscriber<unknown>) {
+    this.#name = name;
+    this.#host = host;
+    this.#plan = plan;
+    const others = [...host.consumers.all].flatMap((one) =>
+      one instanceof Membership && one.#name === name ? one : [],
+    );
+    this.#ended = this.#run(others, subscriber).then(
+      () => subscriber.complete(),
+      (error: unknown) => subscriber.error(error),
+    );
+    host.consumers.add(this, this.#ended);
+  }
+
+  /** Starts no more calls. */
+  leave(): void {
+    this.#leaving.abort();
+  }
+
+  finish(): Promise<boolean> {
+    const { stopTimeoutMs = STOP_TIMEOUT_MS } = this.#plan.options;
+    this.leave();
+    this.#finishing ??= settlesWithin(this.#ended, stopTimeoutMs).then((isInTime) => {
+      return isInTime || !this.#calls?.abandon(`the stop has waited for ${stopTimeoutMs} ms (stopTimeoutMs)`);
+    });
+    return this.#finishing;
+  }
+
+  async #run(others: readonly Membership[], subscriber: Subscriber<unknown>): Promise<void> {
+    await this.#awaitTurn(others);
+    const source = await this.#join();
+    if (source === null) return;
+    this.#calls = new Calls(source, this.#host, this.#plan, (result) => subscriber.next(result));
+    try {
+      await this.#calls.run(this.#leaving.signal);
+    } finally {
+      this.leave();
+      await source.close();
+    }
+  }
+
+  /** An earlier subscription's running calls come first: their keys must not start again beside them. */
+  async #awaitTurn(others: readonly Membership[]): Promise<void> {
+    // An operator may subscribe again just before it unsubscribes. And `retry()` must not block the thread while an event fails.
+    await nextTurn();
+    const { warn } = this.#host;
+    const earlier = others.filter((other) => other.#leaving.signal.aborted);
+    if (earlier.length < others.length && !this.#leaving.signal.aborted)
+      warn('has a second subscriber, and each gets only a part of the results: use share() to give all to both');
+    const stall = setTimeout(warn, STALL_MS, 'waits for the running work of its last subscription').unref();
+    await Promise.race([Promise.all(earlier.map((other) => other.#ended)), untilAborted(this.#leaving.signal)]);
+    clearTimeout(stall);
+  }
+
+  /** @returns null if the subscription has ended meanwhile */
+  async #join(): Promise<DeliverySource | null> {
+    const { signal } = this.#leaving;
+    if (signal.aborted) return null;
+    const { topic, options } = this.#plan;
+    const joining = this.#host.join(topicName(topic), { ...options, ack: 'manual', unackedMax: windowOf(options) });
+    try {
+      return await raceAbort(joining, signal);
+    } catch (error) {
+      if (signal.aborted) {
+        joining.then((source) => source.close()).catch(() => {}); // nobody needs this member
+        return null;
+      }
+      this.#host.warn(`cannot join its group: ${messageOf(error)}`);
+      throw error;
+    }
+  }
+}
+
+/** How many events may be read and not committed. Beyond those in calls, there is room to find free keys and to fill batches. */
+function windowOf({ concurrency = 1, batch }: Plan['options']): number {
+  return Math.min(UNACKED_MAX, Math.max(PULL_MAX, 2 * concurrency * (batch?.max ?? 1)));
+}
+
+interface Call {
+  readonly deliveries: readonly Delivery[];
+  readonly abort: AbortController;
+}
+
+/** Reads a member's events, and runs the calls. Each change ends with `#step`, which does whatever is possible now. */
+class Calls {
+  readonly #source: DeliverySource;
+  readonly #host: ConsumeHost;
+  readonly #plan: Plan;
+  readonly #emit: (result: unknown) => void;
+  readonly #acks: Acks;
+  readonly #queue: WorkQueue<Delivery>;
+  readonly #running = new Set<Call>();
+  /** The number of events that have started, and whose commit has no outcome yet. */
+  #uncommitted = 0;
+  #reading: 'idle' | 'pulling' | 'failed' = 'idle';
+  #isStarting = true;
+  #failure: { readonly error: unknown } | null = null;
+  /** Ends the wait for a fuller batch. */
+  #batchTimer: AbortController | null = null;
+  #onOver = (): void => {};
+
+  constructor(source: DeliverySource, host: ConsumeHost, plan: Plan, emit: (result: unknown) => void) {
+    this.#source = source;
+    this.#host = host;
+    this.#plan = plan;
+    this.#emit = emit;
+    this.#acks = new Acks(source, host.warn);
+    this.#queue = new WorkQueue(plan.options.batch ?? { max: 1, ms: 0 });
+  }
+
+  /** Resolves once the last call is committed. @throws the first failure */
+  async run(leaving: AbortSignal): Promise<void> {
+    const source = this.#source;
+    const over = new Promise<void>((resolve) => {
+      this.#onOver = resolve;
+    });
+    source.handOverWithin(this.#plan.options.stopTimeoutMs ?? STOP_TIMEOUT_MS);
+    source.onChange(() => this.#dropLost());
+    void source.ended.then(() => this.abandon('it has closed'));
+    leaving.addEventListener('abort', () => this.#startNoMore());
+    if (leaving.aborted) this.#startNoMore();
+    else this.#step();
+    await over;
+    this.#batchTimer?.abort();
+    if (this.#failure !== null) throw this.#failure.error;
+  }
+
+  /** Stops waiting for calls and commits. @returns whether there were any */
+  abandon(cause: string): boolean {
+    this.#isStarting = false;
+    this.#abort([...this.#running], cause);
+    this.#onOver();
+    return this.#uncommitted > 0;
+  }
+
+  #startNoMore(): void {
+    this.#isStarting = false;
+    this.#step();
+  }
+
+  #step(): void {
+    this.#startCalls();
+    const busy = (partition: number): boolean =>
+      [...this.#running].some(({ deliveries }) => deliveries.some((one) => one.partition === partition));
+    const leaving = this.#source.leaving();
+    if (leaving.length > 0) this.#source.release(leaving.filter((partition) => !busy(partition)));
+    const room = windowOf(this.#plan.options) - this.#queue.size - this.#uncommitted;
+    if (this.#isStarting && this.#reading === 'idle' && room > 0) void this.#read(room);
+    // The events before an unreadable one are worked off first.
+    const hasMore = this.#isStarting && (this.#reading !== 'failed' || this.#queue.size > 0);
+    if (!hasMore && this.#uncommitted === 0) this.#onOver();
+  }
+
+  #startCalls(): void {
+    const { clock } = this.#host;
+    const mayStart = (delivery: Delivery): boolean =>
+      this.#source.isOut(delivery) && !this.#source.leaving().includes(delivery.partition);
+    while (this.#isStarting && this.#running.size < (this.#plan.options.concurrency ?? 1)) {
+      const next = this.#queue.next(clock.elapsedMs(), mayStart);
+      if (next.type === 'none') return;
+      if (next.type === 'wait') return this.#awaitBatch(next.ms);
+      // The next batch may have an older event, whose key was busy.
+      this.#batchTimer?.abort();
+      this.#batchTimer = null;
+      void this.#call(next.items);
+    }
+  }
+
+  #awaitBatch(ms: number): void {
+    if (this.#batchTimer !== null) return;
+    this.#batchTimer = new AbortController();
+    this.#host.clock.wait(Math.ceil(ms), this.#batchTimer.signal).then(
+      () => {
+        this.#batchTimer = null;
+        this.#step();
+      },
+      () => {}, // the batch has started
+    );
+  }
+
+  /** Never rejects. */
+  async #call(deliveries: readonly Delivery[]): Promise<void> {
+    const call = { deliveries, abort: new AbortController() };
+    this.#running.add(call);
+    this.#uncommitted += deliveries.length;
+    const isDone = await this.#work(call);
+    const commit = isDone ? this.#acks.send(deliveries) : null;
+    this.#running.delete(call);
+    this.#queue.end(deliveries);
+    this.#step();
+    await commit?.catch(() => {}); // it is logged, and the next commit has these offsets too
+    this.#uncommitted -= deliveries.length;
+    this.#step();
+  }
+
+  /** @returns whether the work has succeeded */
+  async #work({ deliveries, abort: { signal } }: Call): Promise<boolean> {
+    const { work, options } = this.#plan;
+    const events = deliveries.map(({ event }) => event);
+    try {
+      const result = await work(options.batch === undefined ? events[0] : events, { signal });
+      // An observable does its work only for a subscriber.
+      if (isObservable(result)) await result.forEach(this.#emit);
+      else this.#emit(result);
+      return true;
+    } catch (error) {
+      // After an abort, the log has the cause, and the group has the event again.
+      if (signal.aborted) return false;
+      this.#isStarting = false;
+      this.#fail(error, `has failed at ${describe(deliveries)}, which its next subscription gets again`);
+      return false;
+    }
+  }
+
+  /** Never rejects. */
+  async #read(room: number): Promise<void> {
+    this.#reading = 'pulling';
+    try {
+      const pulled = await this.#source.pull(room);
+      if (pulled === null) return void this.abandon('it has closed');
+      for (const delivery of pulled) {
+        const reading = this.#check(delivery);
+        const checked = reading instanceof Promise ? await reading : reading;
+        if (!this.#isStarting) break;
+        if (!this.#source.isOut(delivery)) continue;
+        if (checked instanceof EventDataError) await this.#skip(delivery, checked);
+        else this.#queue.add(checked, this.#host.clock.elapsedMs());
+      }
+      this.#reading = 'idle';
+    } catch (error) {
+      this.#reading = 'failed';
+      if (this.#isStarting) this.#fail(error, 'cannot read on');
+    }
+    this.#step();
+  }
+
+  /** The work gets no delivery, so it could not see a `schemaFault`. */
+  #check(delivery: Delivery): ReturnType<typeof readDelivery> {
+    const { topic, schemaFault } = delivery;
+    if (schemaFault !== undefined) return new EventDataError(topic, [schemaFault]);
+    return readDelivery(this.#plan.topic, delivery);
+  }
+
+  async #skip(delivery: Delivery, error: EventDataError): Promise<void> {
+    this.#uncommitted += 1;
+    try {
+      await reportInvalid(delivery, error, this.#plan.options);
+      await this.#acks.send([delivery]);
+    } finally {
+      this.#uncommitted -= 1;
+    }
+  }
+
+  #fail(error: unknown, what: string): void {
+    this.#host.warn(`${what}: ${messageOf(error)}`);
+    this.#failure ??= { error };
+  }
+
+  #dropLost(): void {
+    const isOut = (delivery: Delivery): boolean => this.#source.isOut(delivery);
+    this.#queue.keep(isOut);
+    const lost = [...this.#running].filter(({ deliveries }) => !deliveries.some(isOut));
+    this.#abort(lost, 'it has lost the partition, by a rebalance, a seek or a broken connection');
+    this.#step();
+  }
+
+  #abort(calls: readonly Call[], cause: string): void {
+    const fresh = calls.filter(({ abort }) => !abort.signal.aborted);
+    if (fresh.length === 0) return;
+    const what = describe(fresh.flatMap(({ deliveries }) => deliveries));
+    this.#host.warn(`aborts its work on ${what}, which the group gets again: ${cause}`);
+    for (const { abort } of fresh) abort.abort(new Error(`the consumer aborts this work: ${cause}`));
+  }
+}
+
+function describe([first, ...more]: readonly Delivery[]): string {
+  const name = first === undefined ? 'no event' : nameOf(first);
+  return more.length === 0 ? name : `${name} and ${more.length} more`;
+}

@@ -1,0 +1,95 @@
+/** The options of `consume` and `consumer`, and their checks. `defineApp` loads this file before it starts. */
+
+import type { Observable } from 'rxjs';
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
+import type { EventDataError, EventOf } from '../../../../core/hooks/topic-definition.ts';
+
+export const PULL_MAX = 256;
+export const UNACKED_MAX = 100_000;
+export const STOP_TIMEOUT_MS = 10_000;
+export const TIMER_MAX_MS = 2 ** 31 - 1;
+/** A consumer that has waited this long for its program says so. */
+export const STALL_MS = 10_000;
+
+/** Options for consuming a topic in a consumer group. */
+export interface ConsumerOptions {
+  /** Members of one group share the partitions; every group sees every event. */
+  readonly group: string;
+  /** Where the group starts if it has never committed an offset. Default `start`. */
+  readonly from?: TopicPlace;
+  /** How many bytes to prefetch. */
+  readonly prefetchBytes?: number;
+  /**
+   * `manual` commits a delivery when you call its `ack`. `auto` commits it when you take the next one. Default `auto`.
+   */
+  readonly ack?: 'auto' | 'manual';
+  /** With `ack: 'manual'`, delivery pauses while this many events are unacknowledged. Default 256. */
+  readonly unackedMax?: number;
+  /** How long a stop waits for the events that you are working on. Default 10,000. */
+  readonly stopTimeoutMs?: number;
+  /**
+   * Called for an event that does not match the topic's definition; the event is then skipped. By default, the consumer
+   * throws at that event.
+   */
+  readonly onInvalid?: (error: EventDataError, delivery: Delivery) => unknown;
+}
+
+/** How `consume` collects events for one call. */
+export interface ConsumeBatch {
+  /** A call gets at most this many events. */
+  readonly max: number;
+  /** A call gets fewer once the oldest has waited this long. */
+  readonly ms: number;
+}
+
+/** The options of `consume`. */
+export interface ConsumeOptions<Batch extends ConsumeBatch | undefined = undefined>
+  extends Omit<ConsumerOptions, 'ack' | 'unackedMax'> {
+  /** How many calls of your function may run at once. A key is never in two of them. Default 1. */
+  readonly concurrency?: number;
+  /** Makes your function get a list of events. Default: it gets one event. */
+  readonly batch?: Batch;
+}
+
+/**
+ * The function that `consume` calls. Its `signal` aborts when its result can no longer be committed: a stop or a rebalance has
+ * waited for `stopTimeoutMs`, or the connection to the topic's process is lost.
+ */
+export type ConsumeWork<Topic, Batch, Result> = (
+  events: Batch extends ConsumeBatch ? EventOf<Topic>[] : EventOf<Topic>,
+  context: { readonly signal: AbortSignal },
+) => Result;
+
+/** What `consume` emits: the value that your function resolves with, or the values of an observable that it returns. */
+export type ConsumeResult<Result> = Awaited<Result> extends Observable<infer Value> ? Value : Awaited<Result>;
+
+/** @throws TypeError, RangeError. A misspelled `ack` would otherwise commit events that were never handled. */
+export function checkConsumerOptions({
+  ack = 'auto',
+  unackedMax = PULL_MAX,
+  stopTimeoutMs = 0,
+}: ConsumerOptions): void {
+  if (ack !== 'auto' && ack !== 'manual')
+    throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
+  checkWhole('unackedMax', unackedMax, [1, UNACKED_MAX]);
+  checkWhole('stopTimeoutMs', stopTimeoutMs, [0, TIMER_MAX_MS]);
+}
+
+/** @throws TypeError, RangeError. As an error of the observable, a mistake would be retried forever. */
+export function checkConsume(options: ConsumeOptions<ConsumeBatch | undefined>, work: unknown): void {
+  if (typeof options?.group !== 'string') throw new TypeError("consume: expected options such as { group: 'report' }");
+  if (typeof work !== 'function') throw new TypeError('consume: expected a function as the third argument');
+  for (const name of ['ack', 'unackedMax'])
+    if (name in options) throw new TypeError(`consume has no option ${name}: it acknowledges when your work has ended`);
+  checkConsumerOptions(options);
+  const { concurrency = 1, batch = { max: 1, ms: 0 } } = options;
+  checkWhole('concurrency', concurrency, [1, UNACKED_MAX]);
+  checkWhole('batch.max', batch?.max, [1, Math.floor(UNACKED_MAX / concurrency)]);
+  checkWhole('batch.ms', batch.ms, [0, TIMER_MAX_MS]);
+}
+
+function checkWhole(name: string, value: number, [min, max]: readonly [number, number]): void {
+  if (!Number.isInteger(value) || value < min || value > max)
+    throw new RangeError(`${name}: expected a whole number from ${min} to ${max}, found ${value}`);
+}

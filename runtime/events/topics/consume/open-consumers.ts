@@ -1,0 +1,40 @@
+/** The consumers of one runtime, so that its stop can wait for the events that they are working on. */
+
+export interface OpenConsumer {
+  /** Whether it belongs to a `consume`, whose work may call the runtime. */
+  readonly isWork: boolean;
+  /**
+   * Starts no more events, and waits until the started ones are committed. Idempotent, and never rejects.
+   * @returns false if its `stopTimeoutMs` has passed first
+   */
+  finish(): Promise<boolean>;
+}
+
+export class OpenConsumers {
+  readonly all = new Set<OpenConsumer>();
+  /** Once it is set, no `consume` begins. */
+  isEnding = false;
+
+  add(consumer: OpenConsumer, ended: Promise<unknown>): void {
+    this.all.add(consumer);
+    void ended.then(() => this.all.delete(consumer));
+  }
+
+  /** @returns false if one of them did not finish in time */
+  async finish(which: 'work' | 'all'): Promise<boolean> {
+    this.isEnding = true;
+    const chosen = [...this.all].filter(({ isWork }) => isWork || which === 'all');
+    return (await Promise.all(chosen.map((consumer) => consumer.finish()))).every(Boolean);
+  }
+}
+
+/** @returns whether the promise has settled within that time */
+export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, ms, false);
+    void Promise.allSettled([promise]).then(() => {
+      clearTimeout(timer);
+      resolve(true);
+    });
+  });
+}
