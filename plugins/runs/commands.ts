@@ -2,7 +2,7 @@
 
 import type { CloudEvent, Delivery } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
-import type { WorkflowRun } from './run-state.ts';
+import type { ErrorRecord, WorkflowRun } from './run-state.ts';
 
 /** The types of the events that `runsOf` sends. */
 export const COMMANDS = {
@@ -25,9 +25,11 @@ export interface RunOutcome {
   readonly status: 'open' | 'missing' | 'done' | 'failed' | 'cancelled';
   readonly run: number;
   readonly error?: string | undefined;
+  /** What has failed the run. */
+  readonly failure?: ErrorRecord | undefined;
   readonly value?: unknown;
   /** The outcome is too large for a reply, and is in this entry. */
-  readonly entry?: string;
+  readonly entry?: string | undefined;
 }
 
 export function isCommand({ type }: CloudEvent): boolean {

@@ -4,19 +4,36 @@
  */
 
 import { createHash } from 'node:crypto';
-import { type Delivery, emitIdOf } from '../../core/hooks/index.ts';
+import { unescape as unescaped } from 'node:querystring';
+import { type CloudEvent, type Delivery, emitIdOf } from '../../core/hooks/index.ts';
+import type { WorkflowRun } from './run-state.ts';
 
-export function idsOfRun(pipeline: string, { topic, offset, key, event }: Delivery): Record<'id' | 'cause', string> {
-  const emitId = emitIdOf(event, topic);
+export function runIdOf(pipeline: string, { topic, key, event }: Delivery): string {
   // A call may be sent again after its failed job is forgotten.
   const id = event.workflowcall === undefined ? event.id : String(event.redriveof ?? event.id);
   // A child takes its id from its parent's call. A copy of that event does not.
   const ofCall = emitIdOf({ ...event, id }, topic) === id ? event.workflowstep : undefined;
-  return {
-    id: digestOf(pipeline, key ?? '', event.source, ofCall ?? id),
-    // An event that is emitted again has another time.
-    cause: digestOf(emitId ?? event.time ?? offset),
-  };
+  return digestOf(pipeline, key ?? '', event.source, ofCall ?? id);
+}
+
+export function causeOfRun({ topic, offset, event }: Delivery): string {
+  // An event that is emitted again has another time.
+  return digestOf(emitIdOf(event, topic) ?? event.time ?? offset);
+}
+
+/** Recognizes a start that is sent again, or redriven. */
+export function identityOf({
+  source,
+  id,
+  redriveof,
+}: Pick<CloudEvent, 'source' | 'id'> & { readonly redriveof?: unknown }): string {
+  return digestOf(source, redriveof ?? id);
+}
+
+/** The run whose `call` has sent this start. */
+export function parentOf(event: CloudEvent | undefined): WorkflowRun['parent'] {
+  const [pipeline, key] = String(event?.workflowparent).split('/');
+  return pipeline === undefined || key === undefined ? undefined : { pipeline, key: unescaped(key) };
 }
 
 export function digestOf(...parts: readonly unknown[]): string {

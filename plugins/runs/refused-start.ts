@@ -34,6 +34,6 @@ export function isShownRefusal({ status, id }: { readonly status?: unknown; read
   return status === 'failed' && id === undefined;
 }
 
-export function refusalText({ deadStart }: Refusal): string {
-  return `its latest start is a dead letter: ${deadStart}`;
+export function refusalText(error: string | undefined): string {
+  return `its latest start is a dead letter: ${error}`;
 }

@@ -1,20 +1,14 @@
 /** Cancels and retries. Each comes as an event, or as a timer from `setState`, and is checked in the key's turn. */
 
-import { type CloudEvent, type Delivery, RequestError } from '../../core/hooks/index.ts';
+import { type Delivery, RequestError } from '../../core/hooks/index.ts';
 import type { Conditions } from '../runs/commands.ts';
 import { hasEnded, type WorkflowRun } from '../runs/run-state.ts';
 import type { RunHead, StoredStart } from './run.ts';
 import type { Turn } from './turn.ts';
 
 /** Whether the run has failed, or is failing, and a retry could continue it. Such a run must keep the events that it gets. */
-export function isFailedForNow({ status, undoing, version, isJob }: RunHead | WorkflowRun): boolean {
-  return (undoing ?? status) === 'failed' && (version === undefined || isJob === true);
-}
-
-/** A job has no `cancelOn`, so it takes any `cancelWith` of the call that has started it. */
-export function withdrawsJob({ run }: Turn, { withdraws }: CloudEvent): boolean {
-  const start = run.extras.next?.start ?? run.start;
-  return run.head.isJob === true && withdraws !== undefined && withdraws === start?.event.withdrawid;
+export function isFailedForNow({ status, undoing, version }: RunHead | WorkflowRun): boolean {
+  return (undoing ?? status) === 'failed' && version === undefined;
 }
 
 /** @returns whether it has cancelled anything */

@@ -21,16 +21,15 @@ import {
 } from '../../core/hooks/index.ts';
 import { skipped } from '../runs/attempts.ts';
 import { COMMANDS, type Conditions, cancelText, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
-import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
+import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { noteRefusal, showsRefusal } from '../runs/refused-start.ts';
 import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
 import { type CachedRun, RunCache } from './cache.ts';
-import { cancelRun, isFailedForNow, retryIfDue, withdrawsJob } from './commands.ts';
+import { cancelRun, isFailedForNow, retryIfDue } from './commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
-import { BegunJobs, stepOfJob, warnOfOldData } from './job-rules.ts';
 import { awaitNewerCode, lookForNewerCode } from './newer-runs.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { onFailureStep } from './on-failure.ts';
@@ -48,8 +47,6 @@ const NOT_AWAITED = 'its run no longer waits for it';
 /** The cached run may be ahead of its commits, or have an outcome that a rebalance has discarded. Only the next turn can tell. */
 const OUT_OF_DATE =
   'this attempt was skipped, because its run has changed: the step starts again if the run still needs it';
-/** How long a job's task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
-const ABORT_WAIT_MS = 5000;
 /** Tests replay at every turn, which takes time with the square of the steps. */
 const TEST_REPLAY_STEPS_MAX = 200;
 const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null } } as const;
@@ -60,15 +57,12 @@ export class WorkflowHandler {
   readonly #workflow: Workflow;
   readonly #context: HandlerContext;
   readonly #cache: RunCache;
-  readonly #createdMs: number;
   readonly #warn: WarnOfKey;
-  readonly #jobs = new BegunJobs();
 
   constructor(workflow: Workflow, context: HandlerContext) {
     this.#workflow = workflow;
     this.#context = context;
     this.#warn = warningsOf(context);
-    this.#createdMs = context.clock.now();
     this.#cache = new RunCache(
       (key) => ({ workflow, pipeline: context.pipeline, key, log: context.log, warn: this.#warn.bind(this, key) }),
       context.cache,
@@ -105,17 +99,13 @@ export class WorkflowHandler {
     const { type } = event;
     const data: Conditions & { readonly run?: number } = propertiesOf(event.data);
     const reply = (hasActed: boolean) => turn.replies.push({ to: call.replyLater(), reply: hasActed });
-    if (type === startOn) await recordStart(turn, event, call, this.#jobs);
+    if (type === startOn) await recordStart(turn, event, call);
     else if (type === COMMANDS.cancel) reply(cancelRun(turn, cancelText(undefined), data, call));
     else if (type === COMMANDS.retry) reply(retryIfDue(turn, data));
     else if (type === COMMANDS.result) await askForResult(turn, call.replyLater() ?? '', data.run, call.entries);
-    else if ((type === cancelOn && head.status !== 'not-started') || withdrawsJob(turn, event)) {
+    else if (type === cancelOn && head.status !== 'not-started') {
       if (!cancelRun(turn, cancelText(type))) this.#ignore(event, call);
-    } else if (this.#workflow.isJob && event.withdraws === undefined)
-      throw new UsageError(
-        `a job takes only events of the type ${JSON.stringify(startOn)}, found ${JSON.stringify(type)}`,
-      );
-    else if (keepsEventForNext(turn.run)) return false;
+    } else if (keepsEventForNext(turn.run)) return false;
     else if ((head.undoing && !isFailedForNow(head)) || head.hasReturned) this.#ignore(event, call);
     else return false;
     return true;
@@ -157,29 +147,12 @@ export class WorkflowHandler {
       const record = cached.run.stepOf(data);
       const isOver = () => record?.undo === undefined && attempt > (record?.lastAttempt ?? Infinity);
       if (record === undefined) throw skipped(OUT_OF_DATE);
-      const isJob = record === stepOfJob(cached.run);
-      if (isOver()) {
-        onEnd();
-        if (isJob && record.lastAttempt === 0) await this.#context.clock.wait(ABORT_WAIT_MS, signal);
-        throw skipped(NOT_AWAITED);
-      }
-      if (isJob) this.#jobs.onBegin(key);
-      if (isJob) void warnOfOldData(cached, this.#createdMs);
-      const step = await cached.alone(() => {
-        // An earlier attempt may have changed the job's data.
-        if (isJob && record.error !== undefined) cached.replay = null;
-        return this.#findStep(cached, record);
-      });
+      if (isOver()) throw skipped(NOT_AWAITED);
+      const step = await cached.alone(() => this.#findStep(cached, record));
       signal.throwIfAborted();
       if (isOver()) throw skipped(NOT_AWAITED);
       if (record.undo !== undefined) return await step.undo(record, task);
-      const runId = cached.run.head.id;
-      const value = await step.attempt(
-        record,
-        task,
-        () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined,
-      );
-      return isJob ? { runId, value } : value;
+      return await step.attempt(record, task, () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined);
     } finally {
       onEnd();
     }
@@ -288,7 +261,6 @@ export class WorkflowHandler {
       awaitNewerCode(turn, wasStuck);
       giveResults(turn);
       if (beginNext(turn)) await turn.proceed();
-      this.#jobs.noteQueued(run);
       const result = turn.result();
       const { held, stuck, version } = run.head;
       if (held && held.error !== wasHeld) {
@@ -308,7 +280,7 @@ export class WorkflowHandler {
     if (record === undefined) return;
     if (record.undo !== undefined) return endUndo(run, record, outcome);
     if (record.kind === 'call') endCall(run, record, outcome);
-    else endStep(run, record, record === stepOfJob(run) ? this.#jobs.onOutcome(run, record, outcome) : outcome);
+    else endStep(run, record, outcome);
     const request = replay?.requests.get(idOf(record));
     if (request !== undefined) replay?.update(request);
   }

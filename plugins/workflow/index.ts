@@ -1,6 +1,8 @@
-/** The entry point `threadkeeper/workflow`: workflows as plain async functions. It uses only the public plugin API. */
+/** The entry point `threadkeeper/workflow`: jobs, and workflows as plain async functions. It uses only the public plugin API. */
 
+export { defineJob, type JobContext, type JobOptions, type JobSettings } from '../job/define.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
+export type { RunPlugin, RunSettings, StartData, StartEvent } from '../runs/definition.ts';
 export type { Attempts, EarlyEvent, ErrorRecord, StepRecord, UndoRecord, WorkflowRun } from '../runs/run-state.ts';
 export {
   type CallOptions,
@@ -12,16 +14,7 @@ export {
   type WaitOptions,
   type WorkflowContext,
 } from './context.ts';
-export {
-  defineWorkflow,
-  type RunPlugin,
-  type RunSettings,
-  type StartData,
-  type StartEvent,
-  type WorkflowDefinition,
-  type WorkflowSettings,
-} from './define.ts';
-export { defineJob, type JobContext, type JobSettings } from './define-job.ts';
+export { defineWorkflow, type WorkflowDefinition, type WorkflowSettings } from './define.ts';
 export { retryRun } from './retry.ts';
 export {
   type CancelOptions,

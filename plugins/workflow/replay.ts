@@ -33,7 +33,6 @@ export interface Workflow {
   readonly reply: StandardSchema | undefined;
   readonly version?: number | undefined;
   readonly restart?: boolean | undefined;
-  readonly isJob?: true | undefined;
   readonly onFailure?: ((error: Error, event: CloudEvent, call: StepCall) => unknown) | undefined;
   run(event: CloudEvent, context: Omit<FullContext, 'options'>): unknown;
 }

@@ -22,7 +22,7 @@ export async function askForResult(
   const { head, extras } = turn.run;
   const number = wanted ?? extras.next?.number ?? head.number ?? 0;
   if (wanted === undefined && head.deadStart !== undefined)
-    return reply(turn, to, { status: 'failed', run: number, error: refusalText(head) });
+    return reply(turn, to, { status: 'failed', run: number, error: refusalText(head.deadStart) });
   const { runs = [], waiting = [] } = head.asked ?? {};
   const outcome = outcomeOf(turn.run, number) ?? (await entries.get<RunOutcome>(entryOf(number))) ?? gone(number);
   const all = [...new Set([...runs, number])];

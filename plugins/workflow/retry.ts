@@ -43,6 +43,6 @@ export async function retryRun(
 
 /** A request or a `stateOf` may come before the timer of `retryRun`. Its label keeps them from seeing the old failure. */
 export function isRetried(run: RunHead | WorkflowRun, labels: Labels): boolean {
-  const isFailed = run.status === 'failed' && (run.version === undefined || run.isJob === true);
+  const isFailed = run.status === 'failed' && run.version === undefined;
   return labels.status === 'running' && (isFailed || ('held' in run && run.held !== undefined));
 }

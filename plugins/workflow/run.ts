@@ -45,7 +45,6 @@ export interface RunHead
       | 'error'
       | 'stack'
       | 'version'
-      | 'isJob'
       | 'dueAtMs'
     > {
   /** A held run is `running`, and has `held`. */
@@ -66,8 +65,6 @@ export interface RunHead
   asked?:
     | { readonly runs: readonly number[]; readonly waiting: readonly (readonly [to: string, run: number])[] }
     | undefined;
-  /** For a job: the handler instance that queued it. Only that instance knows whether the job has begun. */
-  queuedBy?: string;
   /** Changes with each commit. A cached run is used only if its token matches. */
   token: string;
   /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
@@ -410,7 +407,7 @@ export class Run {
 
   /** @param undoing  the step whose undo is next */
   labels(undoing?: StoredStep, awaited: ReadonlySet<StoredStep> = this.pending): LabelSettings {
-    const { workflow, status, stuck, error = 'failed', isExpected, version, isJob, dueAtMs, startedAtMs } = this.head;
+    const { workflow, status, stuck, error = 'failed', isExpected, version, dueAtMs, startedAtMs } = this.head;
     const [oldest] = awaited;
     const more = awaited.size > 1 ? ` and ${awaited.size - 1} more` : '';
     const next = undoing === undefined ? oldest && labelOf(oldest) + more : `the undo of ${labelOf(undoing)}`;
@@ -426,7 +423,7 @@ export class Run {
       status: held ? 'held' : status,
       waitsFor: held ? 'a retry' : stuck ? 'a redrive' : dueAtMs ? 'its delay' : short(next),
       problem: short(status === 'failed' ? failure : (held ?? stuck)?.error),
-      version: isJob ? undefined : version?.toString(),
+      version: version?.toString(),
       started: startedAtMs === undefined ? undefined : (new Date(startedAtMs).toJSON() ?? undefined),
       delayed: dueAtMs === undefined ? undefined : 'true',
     };

@@ -14,11 +14,11 @@ import {
 } from '../../core/hooks/index.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { COMMANDS, type Conditions } from '../runs/commands.ts';
+import type { RunPlugin } from '../runs/definition.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { faultInOptions } from '../runs/options.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from '../runs/refused-start.ts';
 import type { WorkflowRun } from '../runs/run-state.ts';
-import type { RunPlugin } from './define.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 const STATUSES: readonly unknown[] = ['running', 'held', ...ENDS];

@@ -6,7 +6,6 @@
  *     this start already     waits for the same run
  *     an ended run           replaces it, with `restart`
  *     an undo under way      runs next, with `restart`
- *     an unfinished job      replaces its data, or runs next
  *     any other run          waits for it, unless its data differs
  */
 
@@ -14,13 +13,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Handling, RequestError } from '../../core/hooks/index.ts';
 import { cancelText, storedAtMsOf } from '../runs/commands.ts';
 import { noReplyError } from '../runs/errors.ts';
-import { digestOf, idsOfRun } from '../runs/ids.ts';
+import { causeOfRun, identityOf, runIdOf } from '../runs/ids.ts';
 import { clearRefusal } from '../runs/refused-start.ts';
 import { hasEnded } from '../runs/run-state.ts';
 import { check, copyOf, sizeOf, writeOutput } from '../runs/values.ts';
 import { keepEvent, takeEarlyCancel } from './early-events.ts';
 import { parentIdOf } from './ids.ts';
-import { type BegunJobs, isExhaustedJob, requeueJob } from './job-rules.ts';
 import { keepOutcome } from './results.ts';
 import type { NewStart, Run, StoredEvent } from './run.ts';
 import type { Turn } from './turn.ts';
@@ -36,10 +34,10 @@ const UNDONE = 'its caller has undone the result of this run: to run it again, g
 const OWN_KEY = 'the run waits for itself: give its call another partitionkey';
 
 /** @throws UsageError if the event does not match `input` */
-export async function recordStart(turn: Turn, event: CloudEvent, call: Handling, jobs: BegunJobs): Promise<void> {
+export async function recordStart(turn: Turn, event: CloudEvent, call: Handling): Promise<void> {
   const { run } = turn;
   const { head } = run;
-  const { workflow, key } = turn.cached.services;
+  const { workflow } = turn.cached.services;
   const caller = call.replyLater();
   clearRefusal(head);
   if (head.status === 'not-started') {
@@ -49,42 +47,24 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling,
   }
   if (!workflow.restart) return join(turn, event, caller);
   const known = runOfStart(turn, event);
-  // Like a step that is retried with new code, the job keeps its id and its checkpoint.
-  if (correctsJob(run, event)) run.setStart((await checked(turn, event, call)).start);
-  if (known === (head.number ?? 0)) return join(turn, event, caller, head.isJob);
+  if (known === (head.number ?? 0)) return join(turn, event, caller);
   const { next } = run.extras;
   if (next !== undefined && known === next.number) return setNext(turn, next, caller);
   if (known !== undefined && event.workflowcall !== 'retry')
     return refuse(turn, event, caller, 'it was sent before, and its run has been replaced');
-  if (next !== undefined && !head.isJob) return joinNext(turn, next, event, caller);
+  if (next !== undefined) return joinNext(turn, next, event, caller);
   // A request that is repeated after a timeout still waits for the failure.
   const followsFailure = run.isVersioned && head.undoing === 'failed' && (caller === null || !hasSameData(run, event));
-  if (!hasEnded(head) && !head.isJob && head.undoing !== 'cancelled' && !followsFailure) {
+  if (!hasEnded(head) && head.undoing !== 'cancelled' && !followsFailure) {
     // A caller that is refused may try again later.
     if (caller === null || hasSameData(run, event)) remember(run, event, head.number);
     return join(turn, event, caller);
   }
   const start = { ...(await checked(turn, event, call)), number: ++head.order };
-  if (next !== undefined) warnIfReplaced(turn, next, next.callers, event);
-  if (!hasEnded(head) && (next !== undefined || jobs.mayHaveBegun(key, run))) {
-    const { number, dueAtMs, callers } = next ?? start;
-    remember(run, event, number);
-    return setNext(turn, { ...start, number, dueAtMs, callers }, caller);
-  }
-  if (!hasEnded(head)) warnIfReplaced(turn, run, head.callers, event);
-  remember(run, event, hasEnded(head) ? start.number : head.number);
-  if (hasEnded(head)) replace(turn, start);
-  else {
-    requeueJob(run, event);
-    setStart(turn, start);
-  }
+  remember(run, event, start.number);
+  if (!hasEnded(head)) return setNext(turn, start, caller);
+  replace(turn, start);
   addCaller(turn, head.callers, caller);
-}
-
-/** Whether the call that has started this failed job is retried with other data. */
-function correctsJob(run: Run, event: CloudEvent): boolean {
-  if (event.workflowcorrected === undefined || run.start === undefined || !isExhaustedJob(run)) return false;
-  return identityOf(run.start.event) === identityOf(event) && !hasSameData(run, event);
 }
 
 /** @returns whether an ended run has made way for its key's next start */
@@ -99,7 +79,7 @@ export function beginNext(turn: Turn): boolean {
 }
 
 export function keepsEventForNext(run: Run): boolean {
-  return run.extras.next !== undefined && !run.head.isJob && eventsForNext(run).length < NEXT_EVENTS_MAX;
+  return run.extras.next !== undefined && eventsForNext(run).length < NEXT_EVENTS_MAX;
 }
 
 function eventsForNext({ early, extras }: Run): StoredEvent[] {
@@ -113,7 +93,7 @@ async function checked({ run, cached: { services } }: Turn, event: CloudEvent, c
   const delayMs = Number(event.workflowdelayms);
   const dueAtMs = delayMs > 0 ? Math.ceil(storedAtMsOf(call, run.nowMs) + delayMs) : undefined;
   const start = { event: stored, offset: call.offset, output: writeOutput(stored.data, outcome.value) };
-  return { start, ...idsOfRun(services.pipeline, call), dueAtMs, callers: [] };
+  return { start, id: runIdOf(services.pipeline, call), cause: causeOfRun(call), dueAtMs, callers: [] };
 }
 
 function replace(turn: Turn, start: NewStart): void {
@@ -124,18 +104,12 @@ function replace(turn: Turn, start: NewStart): void {
   begin(turn, start);
 }
 
-function begin(turn: Turn, start: NewStart): void {
-  const { head, nowMs: startedAtMs } = turn.run;
-  const { version, isJob } = turn.cached.services.workflow;
-  const { number, dueAtMs, callers } = start;
-  Object.assign(head, { status: 'running', startedAtMs, version, isJob, number, dueAtMs, callers });
-  head.bytes += sizeOf(start.start.event.data);
-  setStart(turn, start);
-}
-
-function setStart({ run, cached }: Turn, { start, id, cause }: NewStart): void {
+function begin({ run, cached }: Turn, { start, id, cause, number, dueAtMs, callers }: NewStart): void {
+  const { head, nowMs: startedAtMs } = run;
+  const { version } = cached.services.workflow;
+  Object.assign(head, { status: 'running', startedAtMs, version, number, dueAtMs, callers, id, cause });
+  head.bytes += sizeOf(start.event.data);
   run.setStart(start);
-  Object.assign(run.head, { id, cause });
   Object.assign(cached, { replay: null, toUndo: null });
 }
 
@@ -151,13 +125,9 @@ function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string 
   else setNext(turn, next, caller);
 }
 
-function join(
-  turn: Turn,
-  event: CloudEvent,
-  caller: string | null,
-  isSame: boolean = hasSameData(turn.run, event),
-): void {
+function join(turn: Turn, event: CloudEvent, caller: string | null): void {
   const { run } = turn;
+  const isSame = hasSameData(run, event);
   const isRetry = event.workflowcall === 'retry';
   if (!isSame && (run.isVersioned || isRetry || caller === null)) return refuse(turn, event, caller, OTHER_DATA);
   if (event.workflowundone && run.head.status === 'done' && event.workflowstep !== run.start?.event.workflowstep)
@@ -176,15 +146,6 @@ function join(
     turn.cached.services.warn('own key', OWN_KEY);
   if (isRetry) turn.retry();
   addCaller(turn, run.head.callers, caller);
-}
-
-/** A job's latest start wins. That suits a page to index, but not callers who each expect their own work. */
-function warnIfReplaced(turn: Turn, old: Pick<Run, 'start'>, callers: readonly string[], event: CloudEvent): void {
-  if (callers.length === 0 || hasSameData(old, event)) return;
-  const parent = old.start?.event.workflowparent;
-  const who = parent === undefined ? 'a request' : `the run ${parent}`;
-  const text = `a later start has replaced the job's data, so ${who} gets the result for the new data`;
-  turn.cached.services.warn('replaced', `${text}. If each start must run, give each its own key`);
 }
 
 function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boolean {
@@ -217,8 +178,4 @@ function remember(run: Run, event: CloudEvent, number = 0): void {
   const first = run.start === undefined ? [] : [[identityOf(run.start.event), run.nowMs, 0] as const];
   const starts = [...(run.extras.starts ?? first), [identityOf(event), run.nowMs, number] as const];
   run.setExtra('starts', starts.slice(-STARTS_MAX));
-}
-
-function identityOf({ source, id, redriveof }: CloudEvent): string {
-  return digestOf(source, redriveof ?? id);
 }

@@ -142,7 +142,7 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
     return void run.save(Object.assign(record, { attempts: attempts - 1 }));
   if (error.code === DECLARED) return run.end(record, 'failed', { attempts, ...failureOf(error.cause) });
   // An invalid result holds the run: the step's work has succeeded, and a fallback would repeat it.
-  const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.isJob || run.head.undoing);
+  const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.undoing);
   if (mayFail || !run.isVersioned) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });
 }

@@ -24,7 +24,6 @@ import { asStored, check } from '../runs/values.ts';
 import type { CachedRun, RunningAttempt } from './cache.ts';
 import { StepError } from './context.ts';
 import { noteConsumed } from './fit.ts';
-import { failureOfJob, isExhaustedJob, resetJob } from './job-rules.ts';
 import { stuckText } from './old-rules/dead-letter.ts';
 import { deployFault } from './old-rules/error-classes.ts';
 import { withoutLosers } from './old-rules/lost-waits.ts';
@@ -115,7 +114,7 @@ export class Turn {
     }
   }
 
-  /** Releases all that is held. Only a job, or a run without a `version`, continues after a failure. */
+  /** Releases all that is held. Only a run without a `version` continues after a failure. */
   retry(): void {
     const { run, cached } = this;
     const { head } = run;
@@ -125,15 +124,14 @@ export class Turn {
       this.#countRetry();
     }
     const ending = head.undoing ?? head.status;
-    if (run.isVersioned ? !head.isJob || ending !== 'failed' : ending !== 'failed' && ending !== 'cancelled') return;
+    if (run.isVersioned || (ending !== 'failed' && ending !== 'cancelled')) return;
     // A run that is being undone finishes that first.
     if (!hasEnded(head)) return void Object.assign(head, { retry: head.retry ?? 'requested' });
     const last = run.steps.get(idOf(ON_FAILURE));
     if (last !== undefined) run.remove(last);
     for (const name of ['endedAtMs', 'error', 'stack', 'failure', 'isExpected', 'retry'] as const) delete head[name];
     head.status = 'running';
-    if (head.isJob) resetJob(run);
-    else beginRewind(run, cached.services.warn);
+    beginRewind(run, cached.services.warn);
     this.#countRetry();
   }
 
@@ -158,9 +156,7 @@ export class Turn {
   /** Gives all callers the run's result or error. */
   answer(): void {
     const { head, result } = this.run;
-    // A parent that the job's failure holds still waits for its retry.
-    const isKept = isExhaustedJob(this.run) && this.run.start?.event.workflowcall !== undefined;
-    const callers = isKept ? head.callers : head.callers.splice(0);
+    const callers = head.callers.splice(0);
     if (callers.length === 0) return;
     const reply = result?.value;
     const json = JSON.stringify(reply) ?? '';
@@ -174,7 +170,7 @@ export class Turn {
     const { status, error, stuck } = this.run.head;
     if (status === 'done') return noReplyError(`the run is done, but ${fault}: read its result with stateOf`);
     const message = [error, stuck && stuckText(stuck)].filter(Boolean).join('; then ');
-    const reason = status === 'cancelled' ? status : isExhaustedJob(this.run) ? 'dead-letter' : 'failed';
+    const reason = status === 'cancelled' ? status : 'failed';
     return Object.assign(
       new RequestError(reason, message),
       status === 'failed' && { cause: errorOfRun(this.run.head) },
@@ -288,7 +284,7 @@ export class Turn {
     if (head.hasReturned || error instanceof (isVersioned ? UsageError : UnsupportedError)) return this.hold(error);
     const step = error instanceof StepError ? error.step : undefined;
     const failure = { error: messageOf(error), stack: stackOf(error), failure: { ...recordOf(error), step } };
-    Object.assign(head, { undoing: 'failed' }, failure, failureOfJob(this.run));
+    Object.assign(head, { undoing: 'failed' }, failure);
     if (step === undefined && propertiesOf(error).retryable === false && !(error instanceof UsageError))
       head.isExpected = true;
     replay.services.warn('failed', `the run has failed: ${head.error}`, error);

@@ -3,16 +3,11 @@
  * upgraded in the same way, at its next turn.
  */
 
-import { unescape as unescaped } from 'node:querystring';
 import { isDeepStrictEqual } from 'node:util';
-import {
-  type CloudEvent,
-  type Entry,
-  NonRetryableError,
-  type StateView,
-  type ViewedKey,
-} from '../../core/hooks/index.ts';
+import { type Entry, NonRetryableError, type StateView, type ViewedKey } from '../../core/hooks/index.ts';
+import { parentOf } from '../runs/ids.ts';
 import { clearRefusal, isShownRefusal, refusalText, showsRefusal } from '../runs/refused-start.ts';
+import { issueInRun } from '../runs/run-schema.ts';
 import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { copyOf, heapBytesOf, sizeOf } from '../runs/values.ts';
 import { isRetried } from './retry.ts';
@@ -27,7 +22,6 @@ import {
   type StoredStep,
   taskNameOf,
 } from './run.ts';
-import { issueInRun } from './run-schema.ts';
 
 /** How many characters are shown. Any run that fits into one state is shown whole. */
 const SHOWN_MAX = { all: 256 * 1024, early: 64 * 1024 } as const;
@@ -43,8 +37,6 @@ const HEAD = [
   'error',
   'dueAtMs',
 ] as const;
-/** A program that writes a run back may not know these. */
-const RULES = ['version', 'isJob'] as const;
 const ATTEMPTS = ['status', 'attempts', 'error', 'stack', 'dueAtMs', 'unavailableSinceMs', 'endedAtMs'] as const;
 const STEP = [
   'kind',
@@ -113,8 +105,8 @@ function show(head: RunHead, key: ViewedKey) {
   const earlyLeftOut = earlyCount - early.length || undefined;
   if (showsRefusal(head)) {
     const times = { startedAtMs: head.refusedAtMs, endedAtMs: head.refusedAtMs };
-    const refusal = { status: 'failed', error: refusalText(head), callers: [], steps: [] };
-    return { ...pick(head, ['workflow', ...RULES]), ...refusal, ...times, early, earlyLeftOut };
+    const refusal = { status: 'failed', error: refusalText(head.deadStart), callers: [], steps: [] };
+    return { ...pick(head, ['workflow', 'version']), ...refusal, ...times, early, earlyLeftOut };
   }
   const room = Math.max(SHOWN_MAX.all - JSON.stringify([event, result, early, shown]).length, SHOWN_MAX.early);
   const steps = fitting<StoredStep>(head, key, 'step/', room, shownStep)
@@ -127,12 +119,7 @@ function show(head: RunHead, key: ViewedKey) {
     parent: parentOf(event),
     shown,
   };
-  return { ...pick(head, [...HEAD, ...RULES]), error, ...more, event, steps, early, result, ...leftOut };
-}
-
-function parentOf(event: CloudEvent | undefined): WorkflowRun['parent'] {
-  const [pipeline, key] = String(event?.workflowparent).split('/');
-  return pipeline === undefined || key === undefined ? undefined : { pipeline, key: unescaped(key) };
+  return { ...pick(head, [...HEAD, 'version']), error, ...more, event, steps, early, result, ...leftOut };
 }
 
 /** The newest steps or the oldest events. Pages begin small, because one entry may have megabytes. */
@@ -193,7 +180,8 @@ function store(run: Run, shown: WorkflowRun, isOld: boolean): void {
   }
   const given = { ...shown };
   if (shown.status === 'held') Object.assign(given, { status: 'running', error: head.error ?? shown.error });
-  Object.assign(head, pick(given, RULES));
+  // A program that writes a run back may not know this field.
+  if (given.version !== undefined) head.version = given.version;
   if (!isDeepStrictEqual(given.shown, run.extras.shown?.value)) run.setExtra('shown', { value: given.shown });
   if (given.status !== head.status || given.undoing !== head.undoing || given.id !== head.id)
     for (const name of ['hasReturned', 'isCancelling', 'isExpected', 'retry', 'stuck', 'stack', 'failure'] as const)

@@ -3,6 +3,8 @@
 import type { Labels } from '../../../core/events/labels/labels.ts';
 import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import { isRetried, type Phase, phaseOfRun, statusOf, takes } from '../../../plugins/job/phases.ts';
+import { isJobRecord, type Job, type JobRecord, shownRefusal } from '../../../plugins/job/record.ts';
 
 const ERROR_CHARS_MAX = 300;
 
@@ -23,15 +25,13 @@ export interface RunRow {
 }
 
 export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
+  if (isJobRecord(state)) return rowOfJob(key, state, labels ?? {});
   const head = propertiesOf(state);
   if (typeof head.workflow !== 'string' || typeof head.status !== 'string' || !Array.isArray(head.callers)) return null;
   const { status = head.status, waitsFor = null, problem } = labels ?? labelsOfOld(head);
   // A refused start hides the key's earlier run. Only a redrive helps it.
   if (status === 'failed' && head.status !== status && typeof head.refusedAtMs === 'number') {
-    const error = `its latest start is a dead letter: ${head.deadStart}`.slice(0, ERROR_CHARS_MAX);
-    const times = { startedAtMs: head.refusedAtMs, endedAtMs: head.refusedAtMs };
-    const actions = { canRetry: false, canCancel: false, hasProblem: false };
-    return { key, workflow: head.workflow, status, ...times, waitsFor, error, stack: null, ...actions };
+    return rowOfRefusal(key, head.workflow, { error: String(head.deadStart), atMs: head.refusedAtMs });
   }
   // A retry changes the label before the state.
   const { endedAtMs, error } = status === head.status ? head : propertiesOf(null);
@@ -48,12 +48,52 @@ export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
     waitsFor,
     error: typeof message === 'string' ? message.slice(0, ERROR_CHARS_MAX) : null,
     stack: typeof stack === 'string' ? stack : null,
-    canRetry: status === 'failed' ? head.version === undefined || head.isJob === true : isOpen && problem !== undefined,
-    // Without a `version`, only a cancel keeps a retry from running a failed run again.
-    canCancel:
-      (head.undoing ?? status) === 'failed' ? head.version === undefined : isOpen && head.undoing === undefined,
+    ...(head.isJob === true
+      ? actionsOf(phaseOfRun({ status, undoing: head.undoing }))
+      : {
+          canRetry: status === 'failed' ? head.version === undefined : isOpen && problem !== undefined,
+          // Without a `version`, only a cancel keeps a retry from running a failed run again.
+          canCancel:
+            (head.undoing ?? status) === 'failed' ? head.version === undefined : isOpen && head.undoing === undefined,
+        }),
     hasProblem: problem !== undefined,
   };
+}
+
+function rowOfJob(key: string, record: JobRecord, labels: Labels): RunRow | null {
+  const { queue: workflow, job } = record;
+  const refusal = shownRefusal(record);
+  if (refusal !== undefined) return rowOfRefusal(key, workflow, refusal);
+  if (job === undefined) return null;
+  // A retry changes the label before the record.
+  const { phase, endedAtMs, error, run }: Partial<Job> = isRetried(job.phase, labels) ? {} : job;
+  return {
+    key,
+    workflow,
+    status: statusOf(phase ?? 'queued'),
+    startedAtMs: job.startedAtMs,
+    endedAtMs: endedAtMs ?? null,
+    waitsFor: labels.waitsFor ?? null,
+    error: error?.slice(0, ERROR_CHARS_MAX) ?? null,
+    stack: (phase === 'failed' && run?.stack) || null,
+    ...actionsOf(phase ?? 'queued'),
+    hasProblem: labels.problem !== undefined,
+  };
+}
+
+function actionsOf(phase: Phase): Pick<RunRow, 'canRetry' | 'canCancel'> {
+  return { canRetry: takes(phase, 'retry'), canCancel: takes(phase, 'cancel') };
+}
+
+function rowOfRefusal(
+  key: string,
+  workflow: string,
+  { error, atMs }: { readonly error: string; readonly atMs: number },
+): RunRow {
+  const text = `its latest start is a dead letter: ${error}`.slice(0, ERROR_CHARS_MAX);
+  const times = { startedAtMs: atMs, endedAtMs: atMs };
+  const actions = { canRetry: false, canCancel: false, hasProblem: false };
+  return { key, workflow, status: 'failed', ...times, waitsFor: null, error: text, stack: null, ...actions };
 }
 
 /** A run of data format 6 has no labels, but its state has its steps. */

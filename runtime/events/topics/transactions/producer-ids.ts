@@ -3,6 +3,8 @@
  *
  * Every release reads that znode before it opens a topic, so it also has the data format. Releases before format 10 would ignore the
  * position notes, and repeat events after a crash. They expect a number as `next`, and stop with what they find there.
+ *
+ * Format 11 stores a job as one record, which format 10 cannot read.
  */
 
 import { jsonBytes, parseJsonZnode, wholeNumber } from '../../../../core/events/topics/json-znode.ts';
@@ -11,7 +13,7 @@ import type { EventZnodes } from '../../shared/event-znodes.ts';
 
 /** A writer needs a new number after each refusal, handlers' transactions after 32,767 of them. */
 const BLOCK = 1_000_000;
-const DATA_FORMAT = 10;
+const DATA_FORMAT = 11;
 const FOR_OLDER_RELEASES = `data format ${DATA_FORMAT} needs a newer Threadkeeper: upgrade, and keep this znode`;
 
 export class ProducerIds {

@@ -1,7 +1,7 @@
 /** Checks that a key's state is a run that the handler can continue, because `setState` or another handler may have written it. */
 
 import type { StandardSchema } from '../../core/hooks/index.ts';
-import { propertiesOf } from '../runs/errors.ts';
+import { propertiesOf } from './errors.ts';
 
 interface Issue {
   readonly path: readonly PropertyKey[];

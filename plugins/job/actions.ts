@@ -1,0 +1,153 @@
+/** The actions of the table in phases.ts for cancels, retries and outcomes. Each sets the job's next phase, and proceed.ts does the rest. */
+
+import type { TaskError } from '../../core/hooks/index.ts';
+import { DECLARED, SKIPPED } from '../runs/attempts.ts';
+import { failureOf, USAGE_CODE } from '../runs/errors.ts';
+import type { OutcomeInput } from './inputs.ts';
+import { rowOf } from './phases.ts';
+import { type Calls, type Job, TASKS } from './record.ts';
+import type { Turn } from './turn.ts';
+
+export const CANCEL_ACTIONS = { cancel, abort, cancelFailure };
+export const OUTCOME_ACTIONS = { end, queue, endCancel, endFailure, countAttempts };
+
+export function queue(turn: Turn, job: Job): void {
+  // As before any other attempt that starts over, readers drop what the last one has written.
+  if (job.phase === 'postponed' && job.checkpoint === undefined) turn.clearsStream = true;
+  job.phase = 'queued';
+  job.dueAtMs = undefined;
+}
+
+/** Ends the job, and answers its callers. */
+export function finish(turn: Turn, job: Job, phase: 'done' | 'failed' | 'cancelled'): void {
+  job.phase = phase;
+  job.endedAtMs ??= turn.nowMs;
+  job.dueAtMs = undefined;
+  job.hasBegun = undefined;
+  if (job.run?.status === 'pending')
+    job.run = { ...job.run, status: 'abandoned', dueAtMs: undefined, endedAtMs: turn.nowMs };
+  // Only a retry needs the checkpoint.
+  if (phase !== 'failed') job.checkpoint = undefined;
+  if (phase !== 'done') job.result = undefined;
+  answer(turn, job);
+}
+
+export function answer(turn: Turn, job: Job): void {
+  if (job.callers === undefined) return;
+  turn.answers.push({ ...job });
+  // A workflow that the job's failure holds still waits for its retry.
+  if (!(isExhausted(job) && job.start.event.workflowcall !== undefined)) job.callers = undefined;
+}
+
+export function isExhausted({ phase, run }: Job): boolean {
+  return phase === 'failed' && run?.isExhausted === true;
+}
+
+/** No call runs, so the job ends at once. */
+function cancel(turn: Turn, job: Job, why: string): void {
+  abort(turn, job, why);
+  finish(turn, job, 'cancelled');
+}
+
+function abort(turn: Turn, job: Job, why: string): void {
+  if (job.task !== undefined) turn.tasks[TASKS.run] = null;
+  job.phase = 'cancelling';
+  job.error = why;
+}
+
+/** A running `onFailure` may finish. */
+function cancelFailure(_: Turn, job: Job, why: string): void {
+  job.phase = 'cancelling';
+  job.error = `${job.error}; then ${why}`;
+  job.wantsRetry = undefined;
+}
+
+/** The job keeps its id and its checkpoint, and gets new attempts. */
+export function retry(turn: Turn, job: Job): void {
+  const action = rowOf(job.phase).retry;
+  if (action === null) return;
+  turn.hasActed = true;
+  turn.voidsRetry = true;
+  if (action === 'retryLater') return void Object.assign(job, { wantsRetry: true });
+  if (action === 'retry') Object.assign(job, { run: undefined, onFailure: undefined, endedAtMs: undefined });
+  Object.assign(job, { error: undefined, wantsRetry: undefined, hasBegun: true, retries: (job.retries ?? 0) + 1 });
+  queue(turn, job);
+}
+
+/** The task `run` has ended. */
+function end(turn: Turn, job: Job, input: OutcomeInput): void {
+  const { result, error, checkpoint } = input.outcome;
+  queue(turn, job);
+  // A start has replaced its data while it began in another process, so it runs again.
+  if (error === undefined && result?.runId !== job.start.id) return;
+  if (checkpoint !== undefined) job.checkpoint = { value: checkpoint };
+  if (error?.code === SKIPPED) countAttempts(turn, job, input);
+  else if (error !== undefined) fail(turn, job, input, error);
+  else if (result?.wait !== undefined) postpone(turn, job, input, result.wait);
+  else succeed(turn, job, input);
+}
+
+function succeed(turn: Turn, job: Job, { outcome, fault }: OutcomeInput): void {
+  // After a hold, the task has only returned the stored result.
+  if (job.run?.status !== 'done') job.run = ended(turn, job.run, outcome);
+  job.result ??= { value: outcome.result?.value };
+  job.error = fault;
+  if (fault === undefined) return finish(turn, job, 'done');
+  job.phase = 'held';
+  turn.warnings.push(['held', `it is held until you retry or cancel it: ${fault}`]);
+}
+
+function fail(turn: Turn, job: Job, { outcome }: OutcomeInput, error: TaskError): void {
+  job.run = ended(turn, job.run, outcome);
+  job.phase = 'failing';
+  job.error = job.run.error;
+  turn.warnings.push(['failed', `the job has failed: ${job.error}`, error]);
+}
+
+function postpone(turn: Turn, job: Job, input: OutcomeInput, { untilMs, why, checkpoint }: Wait): void {
+  countAttempts(turn, job, input);
+  job.run &&= { ...job.run, error: why, dueAtMs: untilMs };
+  if (checkpoint !== undefined) job.checkpoint = { value: checkpoint };
+  job.phase = 'postponed';
+  job.dueAtMs = untilMs;
+}
+
+type Wait = NonNullable<NonNullable<OutcomeInput['outcome']['result']>['wait']>;
+
+/** A result that was there before the abort counts, because its work is done. */
+function endCancel(turn: Turn, job: Job, input: OutcomeInput): void {
+  const { name, result } = input.outcome;
+  if (name === TASKS.onFailure) endFailure(turn, job, input);
+  else if (result?.runId !== job.start.id || result.wait !== undefined) countAttempts(turn, job, input);
+  else {
+    turn.warnings.push(['late cancel', 'its cancel is ignored: the job had already returned']);
+    succeed(turn, job, input);
+  }
+}
+
+function endFailure(turn: Turn, job: Job, { outcome }: OutcomeInput): void {
+  job.onFailure = ended(turn, job.onFailure, outcome);
+}
+
+/** The task has ended without a verdict, so its last attempt does not count. */
+function countAttempts(_: Turn, job: Job, { outcome: { attempt, error } }: OutcomeInput): void {
+  if (job.run === undefined) return;
+  job.run = {
+    ...job.run,
+    attempts: (job.run.attempts ?? 0) + attempt - 1,
+    ...(error?.isUncertain && { isUncertain: true }),
+  };
+}
+
+function ended({ nowMs }: Turn, calls: Calls | undefined, { attempt, error }: OutcomeInput['outcome']): Calls {
+  const times = {
+    startedAtMs: calls?.startedAtMs ?? nowMs,
+    endedAtMs: nowMs,
+    attempts: (calls?.attempts ?? 0) + attempt,
+  };
+  if (error === undefined) return { status: 'done', ...times };
+  const failure =
+    error.code === DECLARED ? failureOf(error.cause) : { ...failureOf(error), isExhausted: true as const };
+  const isUncertain = calls?.isUncertain || error.isUncertain || error.code === USAGE_CODE;
+  return { status: 'failed', ...times, ...failure, ...(isUncertain && { isUncertain }) };
+}

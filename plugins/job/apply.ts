@@ -1,0 +1,86 @@
+/**
+ * Applies an input to a job's key, by the table in phases.ts. It is a pure function, so a read can apply the events that no worker has
+ * handled yet, and gets what the worker will store.
+ */
+
+import { RequestError } from '../../core/hooks/index.ts';
+import type { Conditions } from '../runs/commands.ts';
+import { CANCEL_ACTIONS, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
+import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
+import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
+import { proceed } from './proceed.ts';
+import { type Job, type JobRecord, type Start, shownRefusal } from './record.ts';
+import { answerRepeat, begin, remember, START_ACTIONS } from './starts.ts';
+import { beginTurn, type Circumstances, type Rules, type Turn } from './turn.ts';
+
+export function apply(before: JobRecord | undefined, input: Input, rules: Rules, circumstances: Circumstances): Turn {
+  const turn = beginTurn(before, rules, circumstances);
+  const { job } = turn.record;
+  if (job !== undefined && isRetried(job.phase, circumstances.labels)) retry(turn, job);
+  if (input.type === 'start') onStart(turn, input);
+  else if (input.type === 'refusal') onRefusal(turn, input.error);
+  else if (job === undefined) return turn;
+  else if (input.type === 'cancel') onCancel(turn, job, input);
+  else if (input.type === 'retry' && hasStatus(job, input.conditions)) retry(turn, job);
+  else if (input.type === 'outcome') onOutcome(turn, job, input);
+  else if (input.type === 'timer' && rowOf(job.phase).timer === 'queue') queue(turn, job);
+  proceed(turn);
+  return turn;
+}
+
+function rowFor({ stage = 'waiting' }: Turn, { phase, hasBegun }: Job) {
+  return rowOf(phase, stage === 'waiting' && hasBegun ? 'begun' : stage);
+}
+
+function onStart(turn: Turn, input: StartInput): void {
+  const { record } = turn;
+  const { job } = record;
+  record.refusal = undefined;
+  if (job === undefined) return begin(turn, input, 0);
+  if (answerRepeat(turn, job, input)) return;
+  const first = job.start;
+  START_ACTIONS[rowFor(turn, job)[input.ifOpen]](turn, job, input);
+  remember(turn, first, input.start);
+}
+
+function onRefusal(turn: Turn, error: string): void {
+  turn.record.refusal = { error, atMs: turn.nowMs };
+  if (shownRefusal(turn.record) !== undefined) turn.clearsStream = true;
+}
+
+function onCancel(turn: Turn, job: Job, { why, conditions, at, withdraws }: CancelInput): void {
+  const { record } = turn;
+  const { next } = record;
+  if (!hasStatus(job, conditions)) return;
+  if (withdraws !== undefined && withdraws !== (next ?? job).start.event.withdrawid) return;
+  // A bulk cancel spares what was started after it began. An offset beyond its own is from before a move of the topic.
+  const isLater = ({ offset = -1 }: Start) =>
+    at !== undefined && offset >= (conditions.ends?.[at.partition] ?? Infinity) && offset < at.offset;
+  if (next !== undefined && !isLater(next.start)) {
+    for (const to of next.callers ?? []) turn.replies.push({ to, error: new RequestError('cancelled', why) });
+    record.next = undefined;
+    turn.hasActed = true;
+  }
+  const action = rowFor(turn, job).cancel;
+  if (action === null || isLater(job.start) || (conditions.keepRunning && turn.stage === 'running')) return;
+  CANCEL_ACTIONS[action](turn, job, why);
+  turn.hasActed = true;
+}
+
+function onOutcome(turn: Turn, job: Job, input: OutcomeInput): void {
+  // The task of a job that was replaced, or has given it up.
+  if (job.task === undefined || job.task !== input.outcome.data?.ref) return;
+  const action = rowOf(job.phase).outcome;
+  job.task = undefined;
+  if (action !== null) OUTCOME_ACTIONS[action](turn, job, input);
+}
+
+function hasStatus({ phase }: Job, { status }: Conditions): boolean {
+  return status === undefined || status === statusOf(phase);
+}
+
+/** Whether `apply` needs the stage of the job's task for this input. */
+export function needsStage(record: JobRecord | undefined, { type }: Input): boolean {
+  const job = record?.job;
+  return (type === 'start' || type === 'cancel') && job?.task !== undefined && !isEnd(job.phase);
+}

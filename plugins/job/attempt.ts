@@ -1,0 +1,128 @@
+/** Calls a job's `run` or `onFailure`, as one attempt of its task. The runtime takes care of the timeout, the backoff and the count. */
+
+import type { CloudEvent, HandlerContext, PluginLog, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
+import { marked, taskOf } from '../runs/attempts.ts';
+import type { StepContext } from '../runs/context.ts';
+import { messageOf, propertiesOf } from '../runs/errors.ts';
+import { scopes, type Warn } from '../runs/scope.ts';
+import { asStored, check, copyOf, readOutput } from '../runs/values.ts';
+import type { TaskResult } from './inputs.ts';
+import { readValue } from './large-values.ts';
+import { retryOf } from './proceed.ts';
+import type { Job, Value } from './record.ts';
+import { errorOfJob } from './replies.ts';
+import type { Rules } from './turn.ts';
+
+/** A definition with its defaults and options, and without its types. */
+export interface JobDefinition extends Rules {
+  readonly input: StandardSchema | undefined;
+  readonly reply: StandardSchema | undefined;
+  run(event: CloudEvent, context: StepContext & { readonly key: string; readonly log: PluginLog }): unknown;
+  onFailure(error: Error, event: CloudEvent, call: StepContext): unknown;
+}
+
+export interface Attempt {
+  readonly definition: JobDefinition;
+  readonly key: string;
+  readonly job: Job;
+  readonly task: TaskContext;
+  readonly context: Pick<HandlerContext, 'clock' | 'log'>;
+  readonly warn: Warn;
+  /** When the handler was created. An older job may have passed another `input` schema. */
+  readonly deployedMs: number;
+}
+
+export async function callRun(attempt: Attempt): Promise<TaskResult> {
+  const { definition, key, job, task, context, warn } = attempt;
+  const runId = job.start.id;
+  if (job.result !== undefined) return { runId, value: (await readValue(job.result, task.entries)).value };
+  const event = await eventOf(attempt);
+  let { resumed } = task;
+  if (resumed === undefined && job.checkpoint) resumed = (await readValue(job.checkpoint, task.entries)).value;
+  task.signal.throwIfAborted();
+  // A task that returns loses its checkpoint, so one that asks to wait has to pass it on.
+  let saved = copyOf(task.resumed);
+  const checkpoint = async (value: unknown): Promise<void> => {
+    const stored = task.checkpoint(value);
+    const copy = plainCopyOf(value);
+    await stored;
+    saved = copy;
+  };
+  const call = { ...contextOf(task, `${runId}:step:1:run`, job.run?.attempts), checkpoint, resumed };
+  try {
+    const run = () => definition.run(event, { ...call, key, log: logOf(key, context) });
+    const value = await scopes.run({ warn, inside: 'the job' }, async () => await run());
+    return { runId, value: asStored(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
+  } catch (error) {
+    const { usesAttempt, retryAfterMs } = propertiesOf(error);
+    if (usesAttempt !== false || typeof retryAfterMs !== 'number') throw failure(attempt, 'run', error);
+    const untilMs = Math.ceil(context.clock.now() + Math.max(0, retryAfterMs));
+    return { runId, wait: { untilMs, why: messageOf(error), checkpoint: saved } };
+  }
+}
+
+export async function callOnFailure(attempt: Attempt): Promise<undefined> {
+  const { definition, job, task, warn } = attempt;
+  const event = await eventOf(attempt);
+  const round = job.retries === undefined ? '' : `.${job.retries}`;
+  const call = contextOf(task, `${job.start.id}${round}:step:0:onFailure`, job.onFailure?.attempts);
+  try {
+    await scopes.run(
+      { warn, inside: 'onFailure' },
+      async () => await definition.onFailure(errorOfJob(job), event, call),
+    );
+  } catch (error) {
+    throw failure(attempt, 'onFailure', error);
+  }
+}
+
+/** @param earlier  the attempts of the tasks before this one */
+function contextOf({ attempt, signal, write, checkpoint, resumed }: TaskContext, id: string, earlier = 0): StepContext {
+  return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed };
+}
+
+function logOf(key: string, { log }: Attempt['context']): PluginLog {
+  return {
+    info: (text) => log.info(`run ${JSON.stringify(key)}: ${text}`),
+    warn: (text, stack) => log.warn(`run ${JSON.stringify(key)}: ${text}`, stack),
+  };
+}
+
+/** Logs an error that is retried. @returns what the task throws */
+function failure({ definition, job, task, warn }: Attempt, name: 'run' | 'onFailure', error: unknown): unknown {
+  const { retryable, unavailable, usesAttempt } = propertiesOf(error);
+  if (usesAttempt === false) return error;
+  const { attempts } = taskOf(retryOf(definition, job, name), job[name] ?? {}).retry;
+  if (task.signal.aborted || !(unavailable === true || (retryable !== false && task.attempt < attempts)))
+    return marked(error);
+  warn(`retried ${name}`, `${name === 'run' ? 'the job' : name} failed, and is retried: ${messageOf(error)}`, error);
+  return error;
+}
+
+/** The runtime refuses a checkpoint that is not JSON, with a better message. */
+function plainCopyOf(value: unknown): unknown {
+  try {
+    return copyOf(value);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Its start, with the output of the `input` schema as its data. */
+async function eventOf({ definition, job, task, warn, deployedMs }: Attempt): Promise<CloudEvent> {
+  const { event } = job.start;
+  const data = await readValue(job.start.data, task.entries);
+  const { value, output } = data;
+  const isOld = Date.parse(event.time ?? '') < deployedMs;
+  if (output === 'unstorable') return { ...event, data: await checkAgain(definition.input, data, warn) };
+  if (isOld) void checkAgain(definition.input, data, warn);
+  return { ...event, data: output === undefined ? value : readOutput(value, output) };
+}
+
+/** A deploy may have changed `input` since it accepted the job. The job runs anyway, because its code may cope. Never rejects. */
+async function checkAgain(input: StandardSchema | undefined, { value }: Value, warn: Warn): Promise<unknown> {
+  const checked = await check(input, value, "the job's data").catch((error: unknown) => ({ error }));
+  if ('value' in checked) return checked.value;
+  warn('accepted', `${messageOf(checked.error)}. It was accepted earlier, so run gets it unchanged`);
+  return value;
+}

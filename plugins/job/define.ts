@@ -1,0 +1,132 @@
+/** `defineJob`: checks a definition, and turns it into a handler. Read phases.ts first: it has a job's whole life. */
+
+import {
+  type HandlerContext,
+  type PluginLog,
+  type ReplyInitOf,
+  type StandardSchema,
+  type TopicRef,
+  warnOfUnknownOptions,
+} from '../../core/hooks/index.ts';
+import type { StepContext, Stored } from '../runs/context.ts';
+import {
+  COMMON_OPTIONS,
+  faultInKeepMs,
+  faultInSettings,
+  type RunPlugin,
+  type RunSettings,
+  runPluginOf,
+  type StartData,
+  type StartEvent,
+  schemasOf,
+  WEEK_MS,
+} from '../runs/definition.ts';
+import { faultInOptions } from '../runs/options.ts';
+import type { JobDefinition } from './attempt.ts';
+import { JobHandler } from './handler.ts';
+import { IF_OPEN } from './phases.ts';
+import type { KeepTimes } from './record.ts';
+import type { Rules } from './turn.ts';
+import { viewOf } from './view.ts';
+
+const TIMEOUT_MS = 3_600_000;
+/** The handler's timeout also limits its own work, so a shorter one applies only to the task. */
+const HANDLER_TIMEOUT_MIN_MS = 30_000;
+
+/** The second argument of a job's `run`. */
+export interface JobContext<Options = undefined> extends StepContext {
+  /** The key of the job. */
+  readonly key: string;
+  /** The handler's `options` from the configuration. */
+  readonly options: Options;
+  /** Writes to the runtime's log, with the job's key. */
+  readonly log: PluginLog;
+}
+
+/** A job's definition with one `keepMs` for all outcomes. */
+export interface JobSettings<Topic extends TopicRef = string, Options = undefined, Input = undefined, Result = unknown>
+  extends RunSettings<Topic, Options, Input> {
+  /** Limits each attempt. The configuration can override one of 30 seconds or more. Default: an hour. */
+  readonly timeoutMs?: number;
+  /**
+   * What a start does while its key's job is waiting, delayed or running. `update`, the default, replaces the data of a job that has
+   * not begun, and otherwise runs next. `reschedule` also takes the new due time. `ignore` drops the start.
+   */
+  readonly ifOpen?: 'update' | 'reschedule' | 'ignore' | undefined;
+  /** Ordinary code, which runs at least once, and returns JSON. */
+  run(
+    event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
+    context: JobContext<NoInfer<Options>>,
+  ): Result | PromiseLike<Result>;
+}
+
+/** The argument of `defineJob`. */
+export interface JobOptions<Topic extends TopicRef = string, Options = undefined, Input = undefined, Result = unknown>
+  extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs'> {
+  /** How long an ended job is kept, or that time for each outcome. A cancelled job counts as `done`. Default: a week. */
+  readonly keepMs?: number | { readonly done?: number | undefined; readonly failed?: number | undefined };
+}
+
+/**
+ * Defines a queue of jobs. Add jobs with `runsOf`.
+ *
+ *     export const mail = defineJob({
+ *       name: 'mail',
+ *       input: z.object({ to: z.string() }),
+ *       run: ({ data }, { id }) => sendWelcome(data.to, id),
+ *     });
+ */
+export function defineJob<
+  Topic extends TopicRef = string,
+  Options = undefined,
+  Input extends StandardSchema | undefined = undefined,
+  Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
+>(definition: JobOptions<Topic, Options, Input, Result>): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
+  const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
+  const fault = faultInSettings(definition) ?? faultIn(definition);
+  if (fault !== null) throw new TypeError(`job ${name} ${fault}`);
+  const rules: Rules = {
+    name,
+    startOn,
+    ifOpen,
+    retry,
+    keepMs: keepTimesOf(definition),
+    timeoutMs: timeoutMs < HANDLER_TIMEOUT_MIN_MS ? timeoutMs : undefined,
+    hasOnFailure: definition.onFailure !== undefined,
+  };
+  // The handler passes the output of the schema, so the casts are safe.
+  const withOptions = (options: Options): JobDefinition => ({
+    ...rules,
+    ...schemasOf(definition),
+    run: (event, context) => definition.run(event as never, { ...context, options }),
+    onFailure: (error, event, call) => definition.onFailure?.(error, event as never, call),
+  });
+  const handler = {
+    concurrency: 10,
+    priorities: true,
+    timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
+    keepHandledMs: WEEK_MS,
+    view: viewOf(rules),
+    create: (options: Options, context: HandlerContext) => new JobHandler(withOptions(options), context),
+  };
+  const known = [...COMMON_OPTIONS, 'timeoutMs', 'ifOpen'];
+  return warnOfUnknownOptions(runPluginOf(definition, handler, true), definition, known);
+}
+
+type OwnOptions = Pick<JobOptions, 'keepMs' | 'timeoutMs' | 'ifOpen'>;
+
+function keepTimesOf({ keepMs = WEEK_MS }: OwnOptions): KeepTimes {
+  if (typeof keepMs !== 'object') return { done: keepMs, failed: keepMs };
+  return { done: keepMs?.done ?? WEEK_MS, failed: keepMs?.failed ?? WEEK_MS };
+}
+
+function faultIn(options: OwnOptions): string | null {
+  const { keepMs, timeoutMs = TIMEOUT_MS, ifOpen = 'update' } = options;
+  if (!(Number.isInteger(timeoutMs) && timeoutMs > 0)) return `needs a whole timeoutMs above 0, found ${timeoutMs}`;
+  if (!IF_OPEN.includes(ifOpen))
+    return `needs one of ${IF_OPEN.join(', ')} for ifOpen, found ${JSON.stringify(ifOpen)}`;
+  const unknown = typeof keepMs === 'object' ? faultInOptions(keepMs, ['done', 'failed']) : null;
+  if (unknown !== null) return `has a keepMs that ${unknown}`;
+  const { done, failed } = keepTimesOf(options);
+  return faultInKeepMs(done) ?? faultInKeepMs(failed);
+}

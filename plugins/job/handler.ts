@@ -1,0 +1,256 @@
+/** A job as a handler. Each method turns what has happened into an input, and commits what apply.ts makes of it. */
+
+import {
+  type CloudEvent,
+  type FailedCall,
+  type HandlerContext,
+  type Handling,
+  type KeyAccess,
+  type Task,
+  type TaskAccess,
+  type TaskContext,
+  type Timer,
+  type TypedResult,
+  traceOf,
+} from '../../core/hooks/index.ts';
+import { skipped } from '../runs/attempts.ts';
+import { COMMANDS, cancelText, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
+import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
+import { dropOutcomes, keepOutcome, lostOutcome, OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
+import { catchRejections } from '../runs/scope.ts';
+import { check, copyOf, writeOutput } from '../runs/values.ts';
+import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
+import { apply, needsStage } from './apply.ts';
+import { callOnFailure, callRun, type JobDefinition } from './attempt.ts';
+import { commandOf, type Input, ifOpenIn, type OutcomeInput, startOf, type TaskData } from './inputs.ts';
+import { moveLargeValues } from './large-values.ts';
+import { load, loadNow } from './load.ts';
+import { IF_OPEN } from './phases.ts';
+import { forgetAtMs, type JobRecord, type Loaded, labelsOf, TASKS, timersOf } from './record.ts';
+import { addAsker, answerAskers, outcomeOf, outcomeOfJob, repliesToCallers, replyOf } from './replies.ts';
+import type { Turn } from './turn.ts';
+
+const DEFAULT_PRIORITY = 3;
+/** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
+const ABORT_WAIT_MS = 5000;
+/** A change is of use only until its commit, so the latest ones are enough. */
+const CHANGES_MAX = 1000;
+const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null, expire: null } };
+
+type Call = Handling & KeyAccess & Partial<TaskAccess> & { readonly isUncertain?: boolean };
+type Result = TypedResult | Promise<TypedResult>;
+
+export class JobHandler {
+  readonly #definition: JobDefinition;
+  readonly #context: HandlerContext;
+  readonly #warn: WarnOfKey;
+  readonly #createdMs: number;
+  /**
+   * By task: its key's latest record, if that has changed since the task was queued. A task gets the committed one, so it could
+   * otherwise begin with data that a start has just replaced, or after a cancel.
+   */
+  readonly #changes = new Map<string, JobRecord>();
+
+  constructor(definition: JobDefinition, context: HandlerContext) {
+    this.#definition = definition;
+    this.#context = context;
+    this.#warn = warningsOf(context);
+    this.#createdMs = context.clock.now();
+    catchRejections();
+  }
+
+  handle(event: CloudEvent, call: Call): Result {
+    const { pipeline, pipelineNames = [pipeline] } = this.#context;
+    if (event.type === this.#definition.startOn) return this.#onStart(event, call);
+    if (isCommand(event) && !isCommandFor(call, pipelineNames)) return {};
+    if (event.type === COMMANDS.result) return this.#onAsk(call);
+    const command = commandOf(call);
+    if (command === null) return this.#onOtherEvent(event, call);
+    return this.#apply(call, command, ({ replies, hasActed = false }) => {
+      if (isCommand(event)) replies.push({ to: call.replyLater(), reply: hasActed });
+      else if (!hasActed) this.#ignore(event, call);
+    });
+  }
+
+  #onStart(event: CloudEvent, call: Call): Result {
+    const { input, ifOpen } = this.#definition;
+    if (event.workflowifopen !== undefined && ifOpenIn(event) === undefined)
+      throw new UsageError(`ifOpen needs one of ${IF_OPEN.join(', ')}, found ${JSON.stringify(event.workflowifopen)}`);
+    const start = (output?: ReturnType<typeof writeOutput>): Result => {
+      const reading = { pipeline: this.#context.pipeline, nowMs: this.#context.clock.now(), ifOpen };
+      const caller = call.replyLater();
+      return this.#apply(call, startOf(call, reading, { caller, output: output === 'same' ? undefined : output }));
+    };
+    if (input === undefined) return start();
+    const data = copyOf(event.data);
+    return check(input, data, 'the event that starts the run').then((checked) => {
+      if ('error' in checked) throw checked.error;
+      return start(writeOutput(data, checked.value));
+    });
+  }
+
+  /** The handle of earlier releases asks which job the key's latest start has led to, and then waits for that number. */
+  async #onAsk(call: Call): Promise<TypedResult> {
+    const to = call.replyLater() ?? '';
+    const { run: wanted }: { readonly run?: number } = propertiesOf(call.event.data);
+    const { record } = await load(call);
+    const outcome = outcomeOf(this.#look(record, call), wanted);
+    if (outcome?.status === 'open' && wanted !== undefined)
+      return await this.#apply(call, { type: 'look' }, (turn) => addAsker(turn, to, wanted));
+    if (outcome !== undefined) return { replies: [replyOf(to, outcome)] };
+    const entry = outcomeEntry(wanted ?? 0);
+    const kept = await call.entries.get<RunOutcome>(entry);
+    return { replies: [replyOf(to, { ...(kept ?? lostOutcome(wanted ?? 0)), entry })] };
+  }
+
+  #onOtherEvent(event: CloudEvent, call: Call): TypedResult {
+    const [expected, found] = [this.#definition.startOn, event.type].map((type) => JSON.stringify(type));
+    const { status } = call.labels;
+    if (status !== 'done' && status !== 'cancelled')
+      throw new UsageError(`a job takes only events of the type ${expected}, found ${found}`);
+    this.#ignore(event, call);
+    return {};
+  }
+
+  #ignore({ type }: CloudEvent, { key }: Call): void {
+    this.#warn(key, `late ${type}`, `event ${JSON.stringify(type)} is ignored: the run has ended`);
+  }
+
+  /** `retry` and `cancel` come from `setState`, which the page, the commands and `retryRun` use. */
+  async onTimer({ name, data }: Timer, call: Call): Promise<TypedResult> {
+    const conditions = propertiesOf(data);
+    if (name === 'retry') return await this.#apply(call, { type: 'retry', conditions });
+    if (name === 'cancel') return await this.#apply(call, { type: 'cancel', why: cancelText(undefined), conditions });
+    if (name === 'continue') return await this.#apply(call, { type: 'timer' });
+    if (name === 'forget') {
+      const { record } = await load(call, 'without result');
+      const latest = this.#look(record, call);
+      if (latest?.job === undefined || forgetAtMs(latest, this.#definition.keepMs) !== undefined) return FORGOTTEN;
+    }
+    return await this.#apply(call, { type: 'look' });
+  }
+
+  async runTask({ key, name, data }: Task<TaskData>, task: TaskContext): Promise<unknown> {
+    const { record } = loadNow(task) ?? (await load(task, 'without result'));
+    const changed = this.#changes.get(`${data.ref}/${key}`);
+    const job = changed !== undefined && changed.order > (record?.order ?? 0) ? copyOf(changed.job) : record?.job;
+    const isWanted = job?.task === data.ref && (name === TASKS.onFailure || job.phase === 'queued');
+    if (!isWanted) {
+      if (changed !== undefined) await this.#context.clock.wait(ABORT_WAIT_MS, task.signal);
+      throw skipped('its job no longer waits for it');
+    }
+    const warn = this.#warn.bind(null, key);
+    const attempt = {
+      definition: this.#definition,
+      key,
+      job,
+      task,
+      context: this.#context,
+      warn,
+      deployedMs: this.#createdMs,
+    };
+    return await (name === TASKS.onFailure ? callOnFailure(attempt) : callRun(attempt));
+  }
+
+  onTask(outcome: OutcomeInput['outcome'], call: Call): Result {
+    const { reply } = this.#definition;
+    const { key, data, result } = outcome;
+    const end = (fault?: string): Result => this.#apply(call, { type: 'outcome', outcome, fault });
+    this.#changes.delete(`${data?.ref}/${key}`);
+    if (reply === undefined || result?.runId === undefined || result.wait !== undefined) return end();
+    return check(reply, result.value, 'the result of run')
+      .catch((error: unknown) => ({ error }))
+      .then((checked) => end('error' in checked ? messageOf(checked.error) : undefined));
+  }
+
+  /** A call of this handler has failed for good. */
+  async onFailure({ event, task, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
+    if (task !== undefined) {
+      // Otherwise the job would stay open, without a task.
+      const cause = new Error(`its outcome could not be stored: ${messageOf(error)}`);
+      const { id, name, key, attempt, data } = task;
+      const outcome = {
+        id,
+        name,
+        key,
+        attempt,
+        data: data as TaskData,
+        error: Object.assign(cause, { isUncertain: true }),
+      };
+      return { ...(await this.#apply(call, { type: 'outcome', outcome })), handled: true };
+    }
+    if (event?.type !== this.#definition.startOn) return {};
+    return await this.#apply(call, { type: 'refusal', error: messageOf(error) });
+  }
+
+  #look(record: JobRecord | undefined, { labels }: Call): JobRecord | undefined {
+    return (
+      record && apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now(), labels }).record
+    );
+  }
+
+  /** The usual job needs no reads, and so no promise. @param also  adds to the turn */
+  #apply(call: Call, input: Input, also?: (turn: Turn) => void): Result {
+    const act = (loaded: Loaded, stage?: Turn['stage']): TypedResult => {
+      const { labels, isUncertain } = call;
+      const turn = apply(loaded.record, input, this.#definition, {
+        nowMs: this.#context.clock.now(),
+        stage,
+        labels,
+        isUncertain,
+      });
+      also?.(turn);
+      const ref = loaded.record?.job?.task;
+      if (ref !== undefined && input.type !== 'outcome') this.#noteChange(`${ref}/${call.key}`, turn.record);
+      return this.#resultOf(turn, loaded, call.key ?? '');
+    };
+    const loaded = loadNow(call);
+    if (loaded !== null && !needsStage(loaded.record, input)) return act(loaded);
+    return load(call).then(async (found) => {
+      const name = found.record?.job?.onFailure === undefined ? TASKS.run : TASKS.onFailure;
+      return act(found, needsStage(found.record, input) ? await call.stageOf?.(name) : undefined);
+    });
+  }
+
+  #resultOf(turn: Turn, { record: before, oldEntries }: Loaded, key: string): TypedResult {
+    const { record, replies, tasks } = turn;
+    const { job } = record;
+    for (const [kind, text, error] of turn.warnings) this.#warn(key, kind, text, error);
+    if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
+    for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
+    const result = job?.result?.value;
+    const entries = {
+      ...oldEntries,
+      ...moveLargeValues(record, oldEntries ? undefined : before),
+      ...keptOutcomes(turn),
+    };
+    answerAskers(turn, result);
+    const event = job?.start.event;
+    return {
+      state: record,
+      labels: labelsOf(record),
+      timers: { ...timersOf(record, this.#definition.keepMs), ...(turn.voidsRetry && { retry: null }) },
+      trace: (event && traceOf(event)) ?? undefined,
+      ...{ priority: event && (event.priority ?? DEFAULT_PRIORITY), stream: turn.clearsStream && null },
+      ...(Object.keys(entries).length > 0 && { entries }),
+      ...(Object.keys(tasks).length > 0 && { tasks }),
+      ...(replies.length > 0 && { replies }),
+    };
+  }
+
+  #noteChange(task: string, record: JobRecord): void {
+    this.#changes.set(task, record);
+    if (this.#changes.size > CHANGES_MAX) this.#changes.delete(this.#changes.keys().next().value ?? '');
+  }
+}
+
+/** @returns the entries that change */
+function keptOutcomes({ record, replaced, nowMs }: Turn): Readonly<Record<string, RunOutcome | null>> {
+  const isRecent = replaced !== undefined && nowMs - (replaced.endedAtMs ?? 0) < OUTCOME_KEEP_MS;
+  if (!isRecent && record.kept === undefined) return {};
+  const { kept, entries } = isRecent
+    ? keepOutcome(record.kept, { ...outcomeOfJob(replaced), entry: undefined }, nowMs)
+    : dropOutcomes(record.kept ?? [], nowMs);
+  record.kept = kept;
+  return entries;
+}

@@ -1,0 +1,98 @@
+/** What can happen to a job's key, and which of that an event is. */
+
+import type { CloudEvent, Delivery, TaskOutcome } from '../../core/hooks/index.ts';
+import { COMMANDS, type Conditions, cancelText, storedAtMsOf } from '../runs/commands.ts';
+import { propertiesOf } from '../runs/errors.ts';
+import { runIdOf } from '../runs/ids.ts';
+import { copyOf, type SchemaOutput } from '../runs/values.ts';
+import { IF_OPEN, type IfOpen } from './phases.ts';
+import type { Start } from './record.ts';
+
+export type Input =
+  | StartInput
+  | CancelInput
+  | { readonly type: 'retry'; readonly conditions: Conditions }
+  | OutcomeInput
+  | { readonly type: 'timer' }
+  /** A start has become a dead letter. */
+  | { readonly type: 'refusal'; readonly error: string }
+  /** Nothing has happened, but a repaired or converted job may lack its task. */
+  | { readonly type: 'look' };
+
+export interface StartInput {
+  readonly type: 'start';
+  readonly start: Start;
+  readonly dueAtMs: number | undefined;
+  readonly ifOpen: IfOpen;
+  /** Set if it is a request. */
+  readonly caller: string | null;
+}
+
+export interface CancelInput {
+  readonly type: 'cancel';
+  /** Becomes the job's error. */
+  readonly why: string;
+  readonly conditions: Conditions;
+  /** Where its event is. */
+  readonly at?: Pick<Delivery, 'partition' | 'offset'>;
+  /** For the `cancelWith` of a workflow's call: it covers only the start of that call. */
+  readonly withdraws?: unknown;
+}
+
+export interface OutcomeInput {
+  readonly type: 'outcome';
+  readonly outcome: TaskOutcome<TaskResult | undefined, TaskData | undefined>;
+  /** Why the result does not match the topic's `reply` schema. */
+  readonly fault?: string | undefined;
+}
+
+export interface TaskData {
+  readonly ref: string;
+}
+
+/** What the task `run` returns. */
+export interface TaskResult {
+  /** The `id` of the start that it has run with. */
+  readonly runId: string;
+  readonly value?: unknown;
+  /** Set instead of `value` if it has asked to wait. */
+  readonly wait?: { readonly untilMs: number; readonly why: string; readonly checkpoint?: unknown };
+}
+
+interface Reading {
+  readonly pipeline: string;
+  readonly nowMs: number;
+  readonly ifOpen: IfOpen;
+}
+
+/** @param output  what the `input` schema has made of its data */
+export function startOf(
+  delivery: Delivery,
+  { pipeline, nowMs, ifOpen }: Reading,
+  { caller = null, output }: { readonly caller?: string | null; readonly output?: SchemaOutput | undefined } = {},
+): StartInput {
+  const { data: value, ...event } = copyOf(delivery.event);
+  const delayMs = Number(event.workflowdelayms);
+  return {
+    type: 'start',
+    start: { id: runIdOf(pipeline, delivery), offset: delivery.offset, event, data: { value, output } },
+    dueAtMs: delayMs > 0 ? Math.ceil(storedAtMsOf(delivery, nowMs) + delayMs) : undefined,
+    ifOpen: ifOpenIn(event) ?? ifOpen,
+    caller,
+  };
+}
+
+export function ifOpenIn({ workflowifopen }: CloudEvent): IfOpen | undefined {
+  return IF_OPEN.includes(workflowifopen) ? (workflowifopen as IfOpen) : undefined;
+}
+
+/** Null unless the event is a cancel or a retry. */
+export function commandOf({ event, partition, offset }: Delivery): Input | null {
+  const { type, withdraws } = event;
+  const conditions: Conditions = propertiesOf(event.data);
+  if (type === COMMANDS.retry) return { type: 'retry', conditions };
+  if (type === COMMANDS.cancel)
+    return { type: 'cancel', why: cancelText(undefined), conditions, at: { partition, offset } };
+  // A job has no `cancelOn`, so it takes any `cancelWith` of the call that has started it.
+  return withdraws === undefined ? null : { type: 'cancel', why: cancelText(type), conditions: {}, withdraws };
+}

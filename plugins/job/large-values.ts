@@ -1,0 +1,60 @@
+/** Data, results and checkpoints above 8 KB are entries, so that a change of phase does not write them again. */
+
+import type { Entries, ViewedKey } from '../../core/hooks/index.ts';
+import { digestOf } from '../runs/ids.ts';
+import type { JobRecord, Next, Value } from './record.ts';
+
+const INLINE_CHARS_MAX = 8192;
+const SMALL_BYTES = 32 << 10;
+
+/**
+ * Moves the record's new large values out of it.
+ * @param before  as it is stored
+ * @returns the entries to write, and null for those that it no longer needs
+ */
+export function moveLargeValues(record: JobRecord, before: JobRecord | undefined): Record<string, Value | null> {
+  const stored = valuesIn(before);
+  const entries: Record<string, Value | null> = {};
+  const move = (name: string, given: Value): Value => {
+    if (given.entry !== undefined) return { entry: given.entry, chars: given.chars, digest: given.digest };
+    const chars = stored.includes(given) ? 0 : JSON.stringify(given).length;
+    if (chars <= INLINE_CHARS_MAX) return given;
+    const entry = `${name}/${record.order}`;
+    entries[entry] = given;
+    return { entry, chars, digest: name === 'data' || name === 'next' ? digestOf(given.value) : undefined };
+  };
+  const moveData = (name: string, one: Next | undefined): void => {
+    if (one !== undefined) one.start = { ...one.start, data: move(name, one.start.data) };
+  };
+  const { job, next } = record;
+  moveData('data', job);
+  moveData('next', next);
+  if (job?.result) job.result = move('result', job.result);
+  if (job?.checkpoint) job.checkpoint = move('checkpoint', job.checkpoint);
+  const needed = valuesIn(record).map(({ entry }) => entry);
+  for (const { entry } of stored) if (entry !== undefined && !needed.includes(entry)) entries[entry] = null;
+  return entries;
+}
+
+/** Estimates the memory of a call. Parsed JSON takes about three times its text, and an attempt has a copy of each value. */
+export function heapBytesOf(record: JobRecord): number {
+  return 6 * valuesIn(record).reduce((sum, { chars = 0 }) => sum + chars, 0) + SMALL_BYTES;
+}
+
+function valuesIn(record: JobRecord | undefined): Value[] {
+  const { job, next } = record ?? {};
+  return [job?.start.data, job?.result, job?.checkpoint, next?.start.data].filter((one) => one !== undefined);
+}
+
+/** @throws Error if its entry is missing */
+export async function readValue(given: Value, entries: Entries): Promise<Value> {
+  if (given.entry === undefined) return given;
+  const found = await entries.get<Value>(given.entry);
+  if (found === undefined) throw new Error(`the job's entry ${given.entry} is missing: start it again`);
+  return { ...given, ...found };
+}
+
+/** For a view. */
+export function valueIn(given: Value | undefined, { entries }: Pick<ViewedKey, 'entries'>): unknown {
+  return (given?.entry === undefined ? given : entries.get<Value>(given.entry))?.value;
+}

@@ -1,0 +1,159 @@
+/**
+ * What a job's key stores: one record, as its state. Its labels and timers follow from that record.
+ *
+ * Only values above 8 KB are entries (large-values.ts), and so are the outcomes of jobs that were replaced a moment ago.
+ */
+
+import type { CloudEvent, LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
+import type { KeptOutcomes } from '../runs/outcomes.ts';
+import type { StepRecord } from '../runs/run-state.ts';
+import type { SchemaOutput } from '../runs/values.ts';
+import { isEnd, type Phase, statusOf } from './phases.ts';
+
+const LABEL_MAX = 200;
+
+/** The names of a job's two tasks. Readers of its stream see them, and tasks that data format 10 has stored have them too. */
+export const TASKS = { run: 'run', onFailure: 'onFailure#step0' } as const;
+
+export interface JobRecord {
+  /** The name of its definition. */
+  readonly queue: string;
+  /** Grows with each change. It numbers the key's jobs, tasks and entries. */
+  order: number;
+  /** Absent if the key only has a refused start. */
+  job?: Job | undefined;
+  /** The start that waits for the job's end. */
+  next?: Next | undefined;
+  /** The last starts, to recognize one that is sent again. Most keys get only one, so the list begins with their second. */
+  starts?: readonly (readonly [identity: string, atMs: number, run: number])[] | undefined;
+  /** Why the key's latest start is a dead letter. */
+  refusal?: { readonly error: string; readonly atMs: number } | undefined;
+  kept?: KeptOutcomes | undefined;
+  /** The requests of the type `threadkeeper.run.result` that wait, each for a job's number. */
+  asked?: readonly (readonly [to: string, run: number])[] | undefined;
+}
+
+/** A record as a call or a view has read it. */
+export interface Loaded {
+  readonly record: JobRecord | undefined;
+  /** Set for a converted run: removes its entries. */
+  readonly oldEntries?: Readonly<Record<string, null>>;
+}
+
+export interface Next {
+  /** Tells the jobs of a key apart. A start that only replaces a job's data keeps it. */
+  number: number;
+  start: Start;
+  dueAtMs?: number | undefined;
+  /** The requests that have started it, and wait for its result. */
+  callers?: readonly string[] | undefined;
+}
+
+export interface Job extends Next {
+  phase: Phase;
+  readonly startedAtMs: number;
+  endedAtMs?: number | undefined;
+  /** The `ref` in the data of its task, until that has an outcome. */
+  task?: string | undefined;
+  /** It may have run, although its task has not. */
+  hasBegun?: true | undefined;
+  /** The calls of `run` and of `onFailure`. Until a task's outcome, its attempts are in that task. */
+  run?: Calls | undefined;
+  onFailure?: Calls | undefined;
+  /** From an earlier task. */
+  checkpoint?: Value | undefined;
+  result?: Value | undefined;
+  /** Why it has failed, is cancelled or is held. */
+  error?: string | undefined;
+  retries?: number | undefined;
+  /** It is retried once `onFailure` has ended. */
+  wantsRetry?: true | undefined;
+  /** The number of a postponed job whose place it has taken. */
+  tookOver?: number | undefined;
+}
+
+export interface Start {
+  /** Derived from the event, so it is the same if that is handled again. */
+  readonly id: string;
+  readonly offset?: number | undefined;
+  /** Without its data. */
+  readonly event: CloudEvent;
+  readonly data: Value;
+}
+
+/** JSON: in the record, or in an entry that has `value` and `output`. */
+export interface Value {
+  readonly value?: unknown;
+  /** What the `input` schema has made of it, unless that is the same. */
+  readonly output?: SchemaOutput | undefined;
+  readonly entry?: string | undefined;
+  /** Of its entry. */
+  readonly chars?: number | undefined;
+  /** Compares data without reading its entry. */
+  readonly digest?: string | undefined;
+}
+
+export interface Calls extends Omit<StepRecord, 'name'> {
+  /** It has failed by using up its attempts, and not by a `NonRetryableError`. */
+  readonly isExhausted?: true | undefined;
+}
+
+export function isJobRecord(state: unknown): state is JobRecord {
+  return typeof state === 'object' && state !== null && 'queue' in state && 'order' in state;
+}
+
+/** The key shows its refused start in place of a finished job. An open or failed one stays visible, because you can still act on it. */
+export function shownRefusal({ job, refusal }: JobRecord): JobRecord['refusal'] {
+  return job === undefined || job.phase === 'done' || job.phase === 'cancelled' ? refusal : undefined;
+}
+
+export function labelsOf(record: JobRecord): LabelSettings {
+  const { job } = record;
+  const workflow = record.queue.slice(0, LABEL_MAX);
+  const refusal = shownRefusal(record);
+  // It has no `problem`, because its dead letter already counts as failed work.
+  if (refusal !== undefined) return { workflow, status: 'failed', started: new Date(refusal.atMs).toJSON() };
+  if (job === undefined) return null;
+  return {
+    workflow,
+    status: statusOf(job.phase),
+    waitsFor: waitsFor(job),
+    problem: problemOf(job)?.slice(0, LABEL_MAX),
+    started: new Date(job.startedAtMs).toJSON(),
+    delayed: job.dueAtMs === undefined ? undefined : 'true',
+  };
+}
+
+function waitsFor({ phase, dueAtMs, onFailure }: Job): string | undefined {
+  if (isEnd(phase)) return undefined;
+  if (phase === 'held') return 'a retry';
+  if (dueAtMs !== undefined) return 'its delay';
+  return onFailure === undefined ? 'step "run"' : 'step "onFailure"';
+}
+
+function problemOf({ phase, error = 'failed', onFailure }: Job): string | undefined {
+  if (phase !== 'failed' && phase !== 'held') return undefined;
+  return onFailure?.status === 'failed' ? `onFailure failed: ${onFailure.error}` : error;
+}
+
+/** How long an ended job is kept. */
+export type KeepTimes = Readonly<Record<'done' | 'failed', number>>;
+
+/** `continue` ends a delay, `forget` removes the key, and `expire` removes the outcomes of replaced jobs. */
+export function timersOf(record: JobRecord, keepMs: KeepTimes): Record<string, TimerSetting | null> {
+  const at = (ms: number | undefined) => (ms === undefined ? null : { at: ms });
+  return {
+    continue: at(record.job?.dueAtMs),
+    forget: at(forgetAtMs(record, keepMs)),
+    expire: at(record.kept?.at(-1)?.[1]),
+  };
+}
+
+/** Undefined while the key has an open job. */
+export function forgetAtMs({ job, refusal }: JobRecord, keepMs: KeepTimes): number | undefined {
+  const ofRefusal = refusal && refusal.atMs + keepMs.failed;
+  if (job === undefined) return ofRefusal;
+  if (!isEnd(job.phase)) return undefined;
+  const hasFailed = job.phase === 'failed' || job.run?.status === 'failed';
+  return Math.max((job.endedAtMs ?? job.startedAtMs) + (hasFailed ? keepMs.failed : keepMs.done), ofRefusal ?? 0);
+}

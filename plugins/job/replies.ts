@@ -1,0 +1,91 @@
+/** How a job's outcome reaches those who wait for it: the requests that have started it, and those that ask for its result (E336). */
+
+import { faultInReply, type LaterReply, RequestError } from '../../core/hooks/index.ts';
+import type { RunOutcome } from '../runs/commands.ts';
+import { errorOf, noReplyError } from '../runs/errors.ts';
+import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
+import { refusalText } from '../runs/refused-start.ts';
+import type { ErrorRecord } from '../runs/run-state.ts';
+import { isExhausted } from './actions.ts';
+import { isEnd } from './phases.ts';
+import type { Job, JobRecord } from './record.ts';
+import { latestRun } from './starts.ts';
+import type { Turn } from './turn.ts';
+
+/** The maximum size of all replies in one commit. */
+const REPLIES_CHARS_MAX = 26_000_000;
+const ASKED_MAX = 100;
+
+/** A large result is in the outcome's `entry`, unless it was read. */
+export function outcomeOfJob(job: Job): RunOutcome {
+  const { phase: status, number: run, error, result } = job;
+  if (!isEnd(status)) return { status: 'open', run };
+  if (status === 'done') return { status, run, value: result?.value, ...(result?.entry && { entry: result.entry }) };
+  return { status, run, error, failure: status === 'failed' ? failureOfJob(job) : undefined };
+}
+
+/** @param wanted  a job's number. Default: that of the key's latest start. @returns undefined for a job that was replaced */
+export function outcomeOf(record: JobRecord | undefined, wanted?: number): RunOutcome | undefined {
+  if (record === undefined) return { status: 'missing', run: wanted ?? 0 };
+  const { job, next, refusal } = record;
+  const run = wanted ?? latestRun(record);
+  if (refusal !== undefined && (wanted === undefined || job === undefined))
+    return { status: 'failed', run, error: refusalText(refusal.error) };
+  if (job !== undefined && (run === job.number || run === job.tookOver)) return outcomeOfJob(job);
+  return run === next?.number ? { status: 'open', run } : undefined;
+}
+
+/** What its code has thrown. */
+function failureOfJob({ run, error = 'failed' }: Job): ErrorRecord {
+  return { name: 'Error', message: run?.error ?? error, code: run?.code, cause: run?.cause };
+}
+
+export function errorOfJob(job: Job): Error {
+  const stack = job.run?.stack;
+  return Object.assign(errorOf(failureOfJob(job)), stack && { stack });
+}
+
+export function repliesToCallers(job: Job): LaterReply[] {
+  const { phase, callers = [], error = phase } = job;
+  if (phase === 'cancelled') return callers.map((to) => ({ to, error: new RequestError(phase, error) }));
+  if (phase === 'failed') {
+    // The reason `dead-letter` holds a workflow that has called it.
+    const failure = new RequestError(isExhausted(job) ? 'dead-letter' : 'failed', error);
+    return callers.map((to) => ({ to, error: Object.assign(failure, { cause: errorOfJob(job) }) }));
+  }
+  const reply = job.result?.value;
+  const json = JSON.stringify(reply) ?? '';
+  return callers.map((to, at) => {
+    const fault = at * json.length > REPLIES_CHARS_MAX ? 'too many requests wait' : faultInReply(to, json);
+    if (fault === null) return { to, reply };
+    return { to, error: noReplyError(`the run is done, but ${fault}: read its result with stateOf`) };
+  });
+}
+
+/** Lets a request of the type `threadkeeper.run.result` wait. Beyond the limit, the oldest has to ask again. */
+export function addAsker({ record, replies }: Turn, to: string, run: number): void {
+  const asked = [...(record.asked ?? []), [to, run] as const];
+  for (const [oldest, run] of asked.splice(0, asked.length - ASKED_MAX))
+    replies.push({ to: oldest, reply: { status: 'open', run } });
+  record.asked = asked;
+}
+
+/** Replies to those whose jobs have ended. Call it once the record's large values have their entries. */
+export function answerAskers({ record, replies, replaced }: Turn, resultOfJob: unknown): void {
+  const waiting = record.asked?.filter(([to, run]) => {
+    const isReplaced = replaced !== undefined && (run === replaced.number || run === replaced.tookOver);
+    const outcome = isReplaced
+      ? { ...outcomeOfJob(replaced), entry: outcomeEntry(replaced.number) }
+      : { ...(outcomeOf(record, run) ?? lostOutcome(run)), value: resultOfJob };
+    if (outcome.status !== 'open') replies.push(replyOf(to, outcome));
+    return outcome.status === 'open';
+  });
+  record.asked = waiting?.length ? waiting : undefined;
+}
+
+/** A result that does not fit into a reply stays in its entry. */
+export function replyOf(to: string, { entry, ...outcome }: RunOutcome): LaterReply {
+  const whole = outcome.status === 'done' ? outcome : { ...outcome, value: undefined };
+  const fits = entry === undefined || faultInReply(to, JSON.stringify(whole)) === null;
+  return { to, reply: fits ? whole : { ...outcome, value: undefined, entry } };
+}

@@ -1,0 +1,187 @@
+/** The actions of the table in phases.ts for starts, and what becomes of a start that is sent again (E334). */
+
+import { isDeepStrictEqual } from 'node:util';
+import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
+import { noReplyError } from '../runs/errors.ts';
+import { digestOf, identityOf } from '../runs/ids.ts';
+import { answer, isExhausted, retry } from './actions.ts';
+import type { StartInput } from './inputs.ts';
+import { isEnd, type StartAction } from './phases.ts';
+import { type Job, type JobRecord, type Next, type Start, TASKS, type Value } from './record.ts';
+import type { Turn } from './turn.ts';
+
+const CALLERS_MAX = 100;
+const STARTS_MAX = 100;
+/** A task keeps these as it was queued, so a start that changes them needs a new task. */
+const TASK_ATTRIBUTES = ['priority', 'workflowattempts'];
+
+export const START_ACTIONS: Record<StartAction, (turn: Turn, job: Job, input: StartInput) => void> = {
+  update,
+  reschedule,
+  join,
+  runNext,
+  replace,
+};
+
+export function begin(turn: Turn, { start, dueAtMs, caller }: StartInput, number: number): void {
+  beginJob(turn, { number, start, dueAtMs, callers: caller === null ? undefined : [caller] });
+}
+
+function beginJob(turn: Turn, { number, start, dueAtMs, callers }: Next): void {
+  const [phase, hasBegun] = [dueAtMs === undefined ? 'queued' : 'delayed', turn.isUncertain || undefined] as const;
+  turn.record.job = { phase, number, start, dueAtMs, callers, startedAtMs: turn.nowMs, hasBegun };
+}
+
+function replace(turn: Turn, job: Job, input: StartInput): void {
+  makeWay(turn, job);
+  begin(turn, input, turn.record.order);
+}
+
+export function beginNext(turn: Turn, job: Job, next: Next): void {
+  makeWay(turn, job);
+  turn.record.next = undefined;
+  beginJob(turn, next);
+}
+
+function makeWay(turn: Turn, job: Job): void {
+  turn.replaced = job;
+  turn.voidsRetry = true;
+  turn.clearsStream = true;
+}
+
+/** The job has not begun. It keeps its due time, and its place in the queue. */
+function update(turn: Turn, job: Job, { start, caller }: StartInput): void {
+  const isSameTask = TASK_ATTRIBUTES.every((name) => String(start.event[name]) === String(job.start.event[name]));
+  if (job.phase === 'queued' && !isSameTask) {
+    turn.tasks[TASKS.run] = null;
+    job.phase = 'requeued';
+  }
+  setStart(turn, job, start);
+  addCaller(turn, job, caller);
+}
+
+function reschedule(turn: Turn, job: Job, input: StartInput): void {
+  const { dueAtMs = turn.nowMs } = input;
+  update(turn, job, input);
+  if (job.task !== undefined && dueAtMs <= turn.nowMs) return;
+  if (job.task !== undefined) turn.tasks[TASKS.run] = null;
+  if (job.phase === 'postponed') turn.clearsStream = true;
+  delay(job, dueAtMs);
+}
+
+/** New data must not resume from the old data's checkpoint. */
+function delay(job: Job, dueAtMs: number | undefined): void {
+  Object.assign(job, { phase: 'delayed', dueAtMs, task: undefined, run: undefined, checkpoint: undefined });
+  job.hasBegun = undefined;
+}
+
+/** The job has asked to wait, and a start has come while it ran. That start ends the wait, as a later one would. */
+export function takeOver(turn: Turn, job: Job, next: Next): void {
+  const { record } = turn;
+  setStart(turn, job, next.start);
+  for (const caller of next.callers ?? []) addCaller(turn, job, caller);
+  delay(job, next.dueAtMs);
+  record.starts = record.starts?.map(([id, atMs, run]) => [id, atMs, run === job.number ? next.number : run]);
+  Object.assign(job, { tookOver: job.number, number: next.number });
+  record.next = undefined;
+  turn.clearsStream = true;
+}
+
+function runNext(turn: Turn, job: Job, input: StartInput): void {
+  const { record } = turn;
+  const { start, dueAtMs, ifOpen, caller } = input;
+  if (record.next !== undefined && ifOpen === 'ignore') return join(turn, job, input);
+  const next = record.next ?? { number: record.order, start, dueAtMs };
+  if (ifOpen === 'reschedule') next.dueAtMs = dueAtMs;
+  setStart(turn, next, start);
+  addCaller(turn, next, caller);
+  record.next = next;
+  // So that no later start overtakes this one.
+  job.hasBegun = true;
+}
+
+function join(turn: Turn, job: Job, { caller }: StartInput): void {
+  addCaller(turn, turn.record.next ?? job, caller);
+}
+
+/** A job's latest start wins. That suits a page to index, but not callers who each expect their own work. */
+function setStart(turn: Turn, job: Next, start: Start): void {
+  if (job.callers !== undefined && !isSameData(job.start.data, start.data)) {
+    const parent = job.start.event.workflowparent;
+    const who = parent === undefined ? 'a request' : `the run ${parent}`;
+    const text = `a later start has replaced the job's data, so ${who} gets the result for the new data`;
+    turn.warnings.push(['replaced', `${text}. If each start must run, give each its own key`]);
+  }
+  job.start = start;
+}
+
+function isSameData(a: Value, b: Value): boolean {
+  if (a.digest === undefined && b.digest === undefined) return isDeepStrictEqual(a.value, b.value);
+  return (a.digest ?? digestOf(a.value)) === (b.digest ?? digestOf(b.value));
+}
+
+function addCaller(turn: Turn, job: Next, caller: string | null): void {
+  if (caller === null) return;
+  const callers = [...(job.callers ?? []), caller];
+  job.callers = callers;
+  if (callers.length <= CALLERS_MAX) return;
+  // Rejects the oldest caller, except a parent workflow, which the error would stop.
+  const [to] = callers.splice(job.start.event.workflowcall === undefined ? 0 : 1, 1);
+  turn.replies.push({ to, error: noReplyError('too many requests wait for this job: try again once it has ended') });
+}
+
+/** Notes which job a start has led to. @param first  the start that the key had before */
+export function remember({ record, nowMs }: Turn, first: Start, start: Start): void {
+  const earlier = record.starts ?? [[identityOf(first.event), nowMs, 0] as const];
+  record.starts = [...earlier, [identityOf(start.event), nowMs, latestRun(record)] as const].slice(-STARTS_MAX);
+}
+
+/** The number of the job that the key's latest start has led to. */
+export function latestRun({ next, job }: JobRecord): number {
+  return next?.number ?? job?.number ?? 0;
+}
+
+/** The number of the job that this start has led to, unless it was handled before `sinceMs`. */
+export function runOfStart(
+  { job, starts }: JobRecord,
+  event: Pick<CloudEvent, 'source' | 'id'>,
+  sinceMs = -Infinity,
+): number | undefined {
+  const identity = identityOf(event);
+  if (job !== undefined && identity === identityOf(job.start.event)) return job.number;
+  return starts?.findLast(([known, atMs]) => known === identity && atMs > sinceMs)?.[2];
+}
+
+/** A start that the key has had before begins nothing, and its caller waits for the same job. @returns whether it is such a start */
+export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
+  const { record, nowMs, rules } = turn;
+  const { event } = input.start;
+  const known = runOfStart(record, event, nowMs - Math.max(rules.keepMs.done, rules.keepMs.failed));
+  if (known === undefined) return false;
+  if (known === job.number) rejoin(turn, job, input);
+  else if (known === record.next?.number) addCaller(turn, record.next, input.caller);
+  else if (event.workflowcall === 'retry') return false;
+  else refuse(turn, input, 'it was sent before, and its run has been replaced');
+  return true;
+}
+
+function rejoin(turn: Turn, job: Job, input: StartInput): void {
+  const { start, caller } = input;
+  const { id, workflowcall, workflowcorrected, workflowundone, workflowstep } = start.event;
+  const first = job.start.event;
+  if (workflowundone && job.phase === 'done' && workflowstep !== first.workflowstep)
+    return refuse(turn, input, 'its caller has undone the result of this job: give its event another id');
+  if (caller === null) return id === first.id ? undefined : refuse(turn, input, 'the key already has a run');
+  // Like a step that is retried with new code, the job keeps its id and its checkpoint.
+  if (workflowcorrected !== undefined && isExhausted(job) && identityOf(first) === identityOf(start.event))
+    job.start = { ...start, id: job.start.id };
+  if (workflowcall === 'retry') retry(turn, job);
+  addCaller(turn, job, caller);
+  if (isEnd(job.phase)) answer(turn, job);
+}
+
+function refuse(turn: Turn, { start, caller }: StartInput, why: string): void {
+  const text = `event ${JSON.stringify(start.event.type)} starts nothing: ${why}`;
+  if (caller === null) turn.warnings.push([why, text]);
+  else turn.replies.push({ to: caller, error: new RequestError('failed', text) });
+}

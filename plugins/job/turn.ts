@@ -1,0 +1,59 @@
+/** One input's effect on a job's key: the record after it, and what else its commit has to do. */
+
+import type { Labels, LaterReply, TaskSetting, TaskStage } from '../../core/hooks/index.ts';
+import type { StepRetry } from '../runs/context.ts';
+import type { TaskData } from './inputs.ts';
+import type { IfOpen } from './phases.ts';
+import type { Job, JobRecord, KeepTimes } from './record.ts';
+
+/** The part of a definition that decides what happens. */
+export interface Rules {
+  readonly name: string;
+  readonly keepMs: KeepTimes;
+  readonly startOn: string;
+  readonly ifOpen: IfOpen;
+  readonly retry: StepRetry;
+  /** Of each attempt of `run`, unless that is the handler's. */
+  readonly timeoutMs: number | undefined;
+  readonly hasOnFailure: boolean;
+}
+
+export interface Circumstances {
+  readonly nowMs: number;
+  /** How far the job's task has come. Only starts and cancels need it. Default `waiting`. */
+  readonly stage?: TaskStage | undefined;
+  /** The key's labels: see `isRetried`. */
+  readonly labels?: Labels | undefined;
+  /** A crash may have interrupted this start after its job had begun. */
+  readonly isUncertain?: boolean | undefined;
+}
+
+export interface Turn extends Circumstances {
+  readonly rules: Rules;
+  /** A copy, with copies of its `job` and `next`. Actions change those three, and replace all else. */
+  readonly record: JobRecord;
+  readonly tasks: Record<string, TaskSetting<TaskData> | null>;
+  /** Errors for callers that no job will answer. */
+  readonly replies: LaterReply[];
+  /** Ended jobs whose callers get their outcomes. */
+  readonly answers: Job[];
+  /** The ended job that has made way for another. */
+  replaced?: Job;
+  /** The key's stream starts over. */
+  clearsStream?: true;
+  /** The job is retried or replaced, so a timer `retry` that is still set must not fire. */
+  voidsRetry?: true;
+  /** A cancel or a retry has had an effect. */
+  hasActed?: true;
+  readonly warnings: (readonly [kind: string, text: string, error?: unknown])[];
+}
+
+export function beginTurn(before: JobRecord | undefined, rules: Rules, circumstances: Circumstances): Turn {
+  const { job, next } = before ?? {};
+  const record =
+    before === undefined
+      ? { queue: rules.name, order: 0 }
+      : { ...before, order: before.order + 1, job: job && { ...job }, next: next && { ...next } };
+  const { nowMs, stage, isUncertain } = circumstances;
+  return { nowMs, stage, isUncertain, rules, record, tasks: {}, replies: [], answers: [], warnings: [] };
+}

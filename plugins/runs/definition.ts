@@ -1,0 +1,127 @@
+/** What the definitions of jobs and workflows share: their common settings, the checks of those, and their plugin. */
+
+import {
+  type CloudEvent,
+  defineHandler,
+  type EventInitOf,
+  type EventOf,
+  type HandlerDefinition,
+  type Plugin,
+  type StandardSchema,
+  type TopicRef,
+} from '../../core/hooks/index.ts';
+import type { StepCall, StepRetry } from './context.ts';
+import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
+
+export const WEEK_MS = 7 * 86_400_000;
+export const COMMON_OPTIONS =
+  'name topic input startOn keepMs retry concurrency file threads limits limiter priorities options onFailure run'.split(
+    ' ',
+  );
+
+/** The event that starts a run. Its data is the output of `input`, or else of the topic's schema. */
+export type StartEvent<Topic, Input> = [Input] extends [StandardSchema<unknown, infer Data>]
+  ? CloudEvent & { readonly data: Data }
+  : EventOf<Topic>;
+
+/** The data that you start a run with. */
+export type StartData<Topic, Input> = [Input] extends [StandardSchema<infer Data, unknown>]
+  ? Data
+  : EventInitOf<Topic>['data'];
+
+/** What `defineWorkflow` and `defineJob` both take. */
+export interface RunSettings<Topic extends TopicRef, Options, Input>
+  extends Pick<HandlerDefinition<unknown>, 'file' | 'threads' | 'limits' | 'limiter' | 'priorities'> {
+  /** The name of the plugin and its handler. */
+  readonly name: string;
+  /** A topic from `defineTopic`. Its schema types the event that starts a run, and its `reply` the result. */
+  readonly topic?: Topic;
+  /** Checks and types the data of the event that starts a run. */
+  readonly input?: Input;
+  /** The type of the event that starts a run. Each key has one run. Default `start`. */
+  readonly startOn?: string;
+  /** How long an ended run is kept, and an event for a run that has not started. Default: a week. */
+  readonly keepMs?: number;
+  /** Defaults for the options of every step. */
+  readonly retry?: StepRetry;
+  /** How many runs execute steps at once on each thread. The configuration can override it. Default 100, and 10 for jobs. */
+  readonly concurrency?: number;
+  /** Validates the handler's `options`. Without a schema, the workflow accepts no options. */
+  readonly options?: StandardSchema<unknown, Options>;
+  /** Runs as a last step, once a run has failed and is undone. If it fails too, that only sets the label `problem`. */
+  onFailure?(
+    error: Error & { readonly code?: string | number | undefined },
+    event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
+    call: StepCall,
+  ): unknown;
+}
+
+/** A workflow or a job: a handler's plugin, with what `runsOf` needs. */
+export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
+  readonly runs?: {
+    readonly input: StandardSchema | undefined;
+    readonly isJob: true | undefined;
+    /** Only for the compiler. */
+    readonly types?: { readonly data: Data; readonly result: Result };
+  };
+}
+
+/** The settings that both kinds treat alike. */
+type Settings<Options> = Omit<RunSettings<TopicRef, Options, StandardSchema | undefined>, 'keepMs' | 'onFailure'> & {
+  readonly run?: unknown;
+  readonly onFailure?: unknown;
+};
+
+/** @returns what is wrong, or null */
+export function faultInSettings({
+  startOn = 'start',
+  retry = {},
+  input,
+  onFailure,
+  run,
+}: Settings<unknown>): string | null {
+  if (typeof run !== 'function') return 'needs a function run';
+  if (typeof startOn !== 'string' || startOn === '') return 'needs startOn: the type of the event that starts a run';
+  if (input !== undefined && input?.['~standard'] === undefined)
+    return "needs a Standard Schema for input, such as Zod's";
+  if (onFailure !== undefined && typeof onFailure !== 'function') return 'needs a function for onFailure';
+  return faultInOptions(retry, RETRY_OPTIONS);
+}
+
+export function faultInKeepMs(keepMs: number): string | null {
+  return keepMs > 0 ? faultInNumbers({ keepMs }) : `needs a keepMs above 0, found ${keepMs}`;
+}
+
+/** For the data of a start, and for the result. */
+export function schemasOf({ topic, input }: Settings<unknown>): Record<'input' | 'reply', StandardSchema | undefined> {
+  const typed = typeof topic === 'object' ? topic : undefined;
+  return { input: input ?? typed?.schema, reply: typed?.reply };
+}
+
+/** @param own  the settings of its handler that depend on its kind. The definition overrides `concurrency` and `priorities` */
+export function runPluginOf<Options>(
+  definition: Settings<Options>,
+  own: Omit<HandlerDefinition<Options>, 'name'> & { readonly concurrency: number },
+  isJob?: true,
+): RunPlugin {
+  const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
+  const { concurrency = own.concurrency, priorities = own.priorities } = definition;
+  const handler = defineHandler<Options>({
+    ...own,
+    name,
+    // Only the topic's name, because its schema applies to the start event alone.
+    topic: typeof topic === 'object' ? topic.name : (topic ?? name),
+    concurrency,
+    file,
+    threads,
+    limits,
+    limiter,
+    priorities,
+    tasks: true,
+    entries: true,
+    labels: true,
+    failures: true,
+    ...(options === undefined ? {} : { options }),
+  });
+  return { ...handler, startOn, runs: { input: schemasOf(definition).input, isJob } };
+}
