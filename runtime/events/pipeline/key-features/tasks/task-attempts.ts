@@ -163,7 +163,8 @@ export class TaskAttempts {
     this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
     this.isStaggered = false;
     this.gateProblem = null;
-    while (!this.hasSuspect && !this.isStaggered && !outcomes.isFull) {
+    const { isBehind } = outcomes;
+    while (!this.hasSuspect && !this.isStaggered && !outcomes.isFull && !isBehind) {
       const next = queue.peek(now.elapsedMs);
       const task = next && records.read(next.ref);
       if (task === null) break;

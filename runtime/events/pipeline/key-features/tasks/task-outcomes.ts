@@ -31,7 +31,9 @@ const AGAIN_MS = 1000;
 /** With so many outcomes uncommitted, or once their results fill the memory budget, no task starts. */
 const HELD_MAX = 1024;
 const USEFUL_BYTES = 32 << 20;
-const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
+const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'queued', 'running'];
+/** While so many wait for `onTask`, no task starts. Otherwise instant tasks would outrun them, and each would need a commit of its own. */
+const BEHIND_MAX = 32;
 
 interface Held extends EndedTask<StoredTask> {
   /** Null once it needs a commit of its own. */
@@ -76,6 +78,14 @@ export class TaskOutcomes implements CommitPart {
 
   get isFull(): boolean {
     return this.#held.size >= HELD_MAX || this.#memory.room <= 0;
+  }
+
+  /** It lasts no longer than their hold. */
+  get isBehind(): boolean {
+    if (this.#unsent.size < BEHIND_MAX) return false;
+    let count = 0;
+    for (const { pending } of this.#unsent) if (pending?.status !== 'committing' && ++count === BEHIND_MAX) return true;
+    return false;
   }
 
   has(ref: string): boolean {

@@ -61,6 +61,6 @@ function reasonToWait({ attempts, outcomes, queue, isPaused: arePaused }: Tasks,
   if (attempts.isStaggered) return 'a thread or the process has ended repeatedly, so tasks start a few at a time';
   if (attempts.gateProblem !== null) return attempts.gateProblem;
   if (attempts.diskProblem !== null) return attempts.diskProblem;
-  if (outcomes.isFull) return 'earlier outcomes are not committed yet';
+  if (outcomes.isFull || outcomes.isBehind) return 'earlier outcomes are not committed yet';
   return queue.heldBy === null ? 'they wait for a retry, or for a task that they replace' : HELD_BY[queue.heldBy];
 }

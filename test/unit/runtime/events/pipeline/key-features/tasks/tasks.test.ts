@@ -78,6 +78,20 @@ t('an outcome and the result of onTask are one commit if nothing is in the way',
   assert.is(commits, 1);
 });
 
+t('an outcome that only waits for a slot gets no commit of its own, and no task starts while 32 wait', async () => {
+  const onTask: TaskHandler<string[]>['onTask'] = () => clock.wait(0.25, NEVER).then(() => ({ state: ['done'] }));
+  const { rig, clock, send, starts } = await withTasks(() => 'done', { own: { onTask }, settings: { concurrency: 1 } });
+  const keys = Array.from({ length: 80 }, (_, n) => `k${n}`);
+  await rig.pipelines.pause('p', { only: 'tasks' });
+  for (const key of keys) await send(key, { job: {} });
+  await rig.pipelines.resume('p');
+  await clock.advance(0);
+  const stored = await rig.pipelines.keys.tasks('p', { key: 'k20', after: null, limit: 1 });
+  assert.equal([starts.length, stored.entries[0]?.status], [32, 'waiting']);
+  await clock.advance(1000);
+  assert.equal([starts.length, rig.status.tasks?.ended], [80, 0]);
+});
+
 t('a pause starts no task, and an outcome is durable, and follows the events stored before it', async () => {
   const { rig, clock, send, stateOf, starts } = await withTasks(slow);
   await send('a', { job: {} });
