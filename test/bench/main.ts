@@ -7,6 +7,7 @@ import { entriesBench } from './entries-bench.ts';
 import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
+import { jobsBench } from './jobs-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
 import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
@@ -30,6 +31,7 @@ const BENCHES = {
   start: startBench,
   profile: profileBench,
   handlers: handlersBench,
+  jobs: jobsBench,
   keys: keysBench,
   commits: commitsBench,
   timeline: timelineBench,

@@ -44,6 +44,8 @@ export const HELP = `npm run bench -- <name> [options]
   start       time, memory and idle wake-ups of an app, beside Restate as in keys (--only one), and with 200 pipelines (--only many);
               an ensemble until its line "ready" and its first acknowledged write (--only ensemble)
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
+  jobs        five loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
+              --only flowing, paused, single, awaited or waiting, or several, separated by |
   commits     syncs, messages between threads and time for each request and step, beside OpenWorkflow (installed into --dir on demand)
   entries     a key with 10,000 entries, and labels among 1,000,000 keys (--quick: 300 and 20,000)
   steps       the time and bytes of a step, in workflows of 100 and 10,000 steps (--quick: a hundredth)
@@ -74,7 +76,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       start, keys, commits: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       start, keys, commits, jobs: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well

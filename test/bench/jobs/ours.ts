@@ -1,0 +1,60 @@
+/** A job of a built checkout, as a side of the `jobs` benchmark: `defineJob` and `defineApp` with their defaults. */
+
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { BATCH_HEADER_SIZE, readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
+import { type JobData, type JobQueue, runJob, type Worker } from './loads.ts';
+
+const POLL_MS = 2;
+
+export async function openOurs(checkout: string, worker: Worker, directory: string): Promise<JobQueue> {
+  const { exports } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
+  const load = (name: string) => import(pathToFileURL(join(checkout, exports[name].default)).href);
+  const { defineApp }: typeof import('threadkeeper') = await load('.');
+  const { defineJob, runsOf }: typeof import('threadkeeper/workflow') = await load('./workflow');
+  let calls = 0;
+  const job = defineJob({
+    name: 'mail',
+    concurrency: worker.concurrency,
+    run({ data }) {
+      calls += 1;
+      return runJob(data as JobData, worker);
+    },
+  });
+  const app = defineApp({ handlers: [job], config: { ensemble: { dataDir: directory } } });
+  const jobs = runsOf(app, job);
+  await app.start();
+  return {
+    pids: [process.pid],
+    add: (data) => jobs.start(data),
+    addAndAwait: async (data) => await jobs.result((await jobs.start(data)).key),
+    pause: () => app.pause('mail'),
+    resume: () => app.resume('mail'),
+    async untilDone(count) {
+      while (calls < count || (await jobs.counts()).done < count) await pause(POLL_MS);
+      if (calls > count) throw new Error(`${count} jobs ran ${calls} times`);
+    },
+    stored: () => writtenTo(directory, 'mail.state'),
+    close: () => app.close(),
+  };
+}
+
+/** Reads the heads of the topic's batches. Nothing is compacted yet, because no load fills a segment. */
+function writtenTo(directory: string, topic: string): { readonly records: number; readonly bytes: number } {
+  const written = { records: 0, bytes: 0 };
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    if (!name.includes(topic) || !name.endsWith('.log')) continue;
+    const segment = readFileSync(join(directory, name));
+    for (let at = 0; at + BATCH_HEADER_SIZE <= segment.length; ) {
+      const { bytes, recordCount } = readBatchHeader(segment, at);
+      // The file is filled with zeros in advance.
+      if (recordCount === 0) break;
+      written.records += recordCount;
+      written.bytes += bytes;
+      at += bytes;
+    }
+  }
+  return written;
+}
