@@ -118,6 +118,8 @@ export class PendingEvent implements DueItem {
   givenUp: GivenUp | null = null;
   /** It never starts again. */
   isCancelled = false;
+  /** An eager task of its result has begun, and then that result was not committed. */
+  isUncertain = false;
   /** It shared a failure with others, so it runs by itself. */
   isAlone = false;
   /** Its record in the index of waiting events; null while it is in its topic. Only `StatusCounts.store` changes it. */

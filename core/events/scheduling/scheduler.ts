@@ -487,6 +487,19 @@ export class Scheduler {
     return event.status === 'running' && event.hasCredit && !event.isStoring && queueOf(event).first === event;
   }
 
+  /** Whether its key has no other event that is read and due, here or in the backlog. */
+  isAlone(event: PendingEvent): boolean {
+    const { key, length, mayHaveGap } = queueOf(event);
+    return length === 1 && !(mayHaveGap && key !== null && this.#settings.backlog?.countOf(key, 1));
+  }
+
+  /** Queues the outcome of a task whose start is not committed yet. It does not wait for unread events (E195). */
+  joinOutcome(delivery: Delivery, now: Instant): PendingEvent {
+    const outcome = this.timers.addOutcome(delivery);
+    this.#joinTimer(outcome, now);
+    return outcome;
+  }
+
   /** The event is committed, or it is another member's now. */
   finish(event: PendingEvent): void {
     const queue = this.#comeBack(event, 'finish');

@@ -54,6 +54,10 @@ export class TaskQueue {
     this.fair = perTenant === undefined ? null : new FairTasks(perTenant, options);
   }
 
+  get slots(): { readonly all: number; readonly free: number } {
+    return { all: this.#options.slots, free: this.#options.slots - this.#busy.size };
+  }
+
   /** Applies new limits while tasks run (E322). Call `reset` afterwards. */
   setLimits(changed: Pick<TaskQueueOptions, 'slots' | 'limits'>, elapsedMs: number): void {
     const { perTenant } = changed.limits;
@@ -125,7 +129,19 @@ export class TaskQueue {
     return hasSlot && kept >= free && !this.#busy.has(next.key) ? this.#search(0, elapsedMs) : next;
   }
 
-  /** The task that `peek` has found last has started. */
+  /** What a task that is not stored yet would wait for; null if it may start. Call it after `peek`, which has the stored ones. */
+  holdOf({ key, limiter }: Call, elapsedMs: number): 'slots' | 'limits' | null {
+    if (this.heldBy === 'slots') return 'slots';
+    // A stored task waits for a limit, or the search goes on after a turn.
+    if (this.heldBy !== null || this.nextMs <= elapsedMs) return 'limits';
+    const isLimited =
+      this.#startMsOf(key, elapsedMs) > elapsedMs ||
+      this.fair?.limitOf(tenantOf(key), elapsedMs) ||
+      this.#options.limiterOf(limiter)?.room(elapsedMs) === 0;
+    return isLimited ? 'limits' : null;
+  }
+
+  /** The task that `peek` has found last has started, or one that `holdOf` has let pass. */
   onStarted({ key, limiter }: Call, elapsedMs: number): void {
     const { calls = 0, starts = 0 } = this.#busy.get(key) ?? {};
     this.#calls += 1;

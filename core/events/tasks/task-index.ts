@@ -46,14 +46,14 @@ const RANK_DIGITS = 1 + REF_AT;
 /** Each search passes over all of them. */
 const RECENT_MAX = 256;
 
-export function readyEntryOf({ lineage, order, ref, key, home, limiter }: StoredTask): ReadyEntry {
-  return {
-    at: `${lineage.priority ?? DEFAULT_PRIORITY}${lineage.taskorder ?? order}${order}${ref}`,
-    ref,
-    key,
-    home,
-    limiter,
-  };
+/** Tasks start in the order of these. */
+export function rankOf({ lineage, order }: Pick<StoredTask, 'lineage' | 'order'>): string {
+  return `${lineage.priority ?? DEFAULT_PRIORITY}${lineage.taskorder ?? order}${order}`;
+}
+
+export function readyEntryOf(task: StoredTask): ReadyEntry {
+  const { ref, key, home, limiter } = task;
+  return { at: rankOf(task) + ref, ref, key, home, limiter };
 }
 
 export function laneOf({ key, at, limiter }: ReadyEntry): Lane {

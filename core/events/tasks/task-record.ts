@@ -143,6 +143,10 @@ export function refRange(key: string, name: string): { readonly from: string; re
   return { from: `${stem}/`, before: `${stem}0` };
 }
 
+export function firstRef(key: string, name: string): string {
+  return refRange(key, name).from + orderText(0);
+}
+
 export function nextRef(ref: string): string {
   return ref.slice(0, -ORDER_DIGITS) + orderText(Number.parseInt(ref.slice(-ORDER_DIGITS), 36) + 1);
 }

@@ -112,6 +112,7 @@ export class FairTasks {
       else if (lane.work.hasOpenKeys) rotation.hold(lane, untilMs);
       else rotation.close(lane);
     }
+    this.#found = null;
     return null;
   }
 

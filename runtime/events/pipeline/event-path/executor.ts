@@ -33,6 +33,7 @@ import {
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import { tenantOf } from '../../../../core/events/tenants/lane.ts';
+import { merged } from '../../../../core/kit/merged.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
@@ -190,6 +191,7 @@ export class Executor implements RunSource, CommitListener {
         this.#refuseStart(next);
         continue;
       }
+      if (this.#isUncertain(next)) next.delivery = merged(next.delivery, { isUncertain: true } as const);
       const ended = next.kind.taskOf ? this.#ended : null;
       if (gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.out, this.#now.elapsedMs) === false)
         return null;
@@ -216,7 +218,7 @@ export class Executor implements RunSource, CommitListener {
     return this.#noteStart(batch);
   }
 
-  /** Adds a run to `taken`. It ends before a duplicate, a refused start or a withdrawn request, which `peek` finds next. */
+  /** Adds a run to `taken`. It ends before a duplicate, a refused start, a withdrawn request or an uncertain event, which `peek` finds next. */
   #takeRun(max: number, taken: PendingEvent[]): readonly PendingEvent[] {
     const second = taken.length + 1;
     this.#scheduler.takeRun(max, this.#now, taken);
@@ -224,10 +226,17 @@ export class Executor implements RunSource, CommitListener {
       const event = taken[at];
       if (event?.delivery.fingerprint !== undefined && !this.#options.store.attempt(() => !this.#isDuplicate(event)))
         this.#putBack(taken.splice(at));
-      else if (event !== undefined && (event.delivery.schemaFault !== undefined || this.#isWithdrawn(event) !== false))
-        this.#putBack(taken.splice(at));
+      else if (event !== undefined && this.#needsPeek(event)) this.#putBack(taken.splice(at));
     }
     return taken;
+  }
+
+  #needsPeek(event: PendingEvent): boolean {
+    return event.delivery.schemaFault !== undefined || this.#isWithdrawn(event) !== false || this.#isUncertain(event);
+  }
+
+  #isUncertain(event: PendingEvent): boolean {
+    return event.isUncertain || this.#options.guard?.mayHaveRunEagerly(event) === true;
   }
 
   #isWithdrawn({ delivery }: PendingEvent): boolean | undefined {

@@ -47,6 +47,8 @@ export interface DroppedCommit extends CommitBase {
 export interface RecordsCommit extends CommitBase {
   readonly type: 'records';
   readonly writer: RecordWriter;
+  /** The key whose earlier commits it has to follow. */
+  readonly key?: string;
   /** What they are, for the log. */
   readonly what: string;
   /** Whether it is tried again after a refusal, unless its partition has moved. */
@@ -74,10 +76,15 @@ export interface CommitPart extends RecordWriter {
 }
 
 export interface Commits {
-  /** Commits take effect in the order in which they are added. */
+  /** Commits take effect in the order in which they are added. One that is held keeps only the order of its key. */
   add(commit: Commit): void;
   /** Commits only the offsets of finished events. */
   settle(deliveries: readonly Delivery[]): void;
+}
+
+export interface HeldCommits {
+  /** Queues a commit that was held when it was added. */
+  release(commit: Commit): void;
 }
 
 /** Each commit gets one of these calls, unless the sink closes first. */

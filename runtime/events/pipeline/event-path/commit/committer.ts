@@ -42,6 +42,7 @@ import {
   type CommitListener,
   type CommitPart,
   type Commits,
+  type HeldCommits,
   lettersOf,
 } from './commit.ts';
 import { type DiskRoom, NoRoomError } from './disk-room.ts';
@@ -79,6 +80,8 @@ interface CommitterOptions {
   readonly parts: readonly CommitPart[];
   /** Turns the events of a result's request tasks into requests. If it throws, the commit is refused. */
   readonly address: (commit: Commit) => void;
+  /** Whether a new commit waits until it is released. The parts know it meanwhile. */
+  readonly holds: (commit: Commit) => boolean;
   readonly listener: () => CommitListener;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -93,7 +96,7 @@ interface Composed {
   readonly draft: Draft;
 }
 
-export class Committer implements Commits {
+export class Committer implements Commits, HeldCommits {
   readonly index: IndexMoves;
   /** Finished events whose offsets are still being committed, outside a transaction. */
   settling = 0;
@@ -139,6 +142,10 @@ export class Committer implements Commits {
 
   add(commit: Commit): void {
     for (const part of this.#options.parts) part.onAdded?.(commit);
+    if (!this.#options.holds(commit)) this.#queue.push(commit);
+  }
+
+  release(commit: Commit): void {
     this.#queue.push(commit);
   }
 

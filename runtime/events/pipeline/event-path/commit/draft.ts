@@ -16,6 +16,8 @@ export class Draft {
   readonly #store: { noteOf(name: string): Note | null };
   readonly #keys = new Map<string, StoreRecord>();
   readonly #notes = new Map<string, Extract<StoreRecord, { type: 'note' }>>();
+  /** The names of notes that the store does not have. */
+  readonly #created = new Set<string>();
   readonly #others: StoreRecord[] = [];
 
   constructor(store: { noteOf(name: string): Note | null }, emission: Emission, nowMs: number) {
@@ -31,8 +33,15 @@ export class Draft {
 
   add(record: StoreRecord): void {
     if (record.type === 'key') this.#keys.set(record.key, record);
-    else if (record.type === 'note') this.#notes.set(record.name, record);
-    else this.#others.push(record);
+    else if (record.type !== 'note') this.#others.push(record);
+    else if (record.text === null && this.#created.has(record.name)) this.#notes.delete(record.name);
+    else this.#notes.set(record.name, record);
+  }
+
+  /** Adds a note that the store does not have. If this transaction also removes it, nothing is written. */
+  create(note: Extract<StoreRecord, { type: 'note' }>): void {
+    if (!this.#notes.has(note.name)) this.#created.add(note.name);
+    this.add(note);
   }
 
   changesNote(name: string): boolean {

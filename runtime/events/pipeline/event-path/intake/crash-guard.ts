@@ -6,6 +6,9 @@
  *
  * Recording every attempt would cost a sync each. The price is that an event crashes two processes before its attempts count
  * (E87).
+ *
+ * An eager task runs before anything about it is committed. So the znode also says that the pipeline starts such tasks, until a clean
+ * stop. A start that finds this knows that the tasks of its leftover events may have run (E196).
  */
 
 import type { Failure } from '../../../../../core/events/results/failure.ts';
@@ -70,7 +73,7 @@ interface SoloRun {
   readonly release: () => void;
 }
 
-type Records = Record<string, StartRecord | undefined>;
+type Records = Record<number, StartRecord | undefined> & { isEager?: true };
 
 export class CrashGuard {
   readonly #options: CrashGuardOptions;
@@ -80,6 +83,10 @@ export class CrashGuard {
   readonly #causes = new Map<number, { readonly crashes: Crashes; event: PendingEvent | null; isRecorded: boolean }>();
   /** The partitions for which this process has recorded its start. */
   readonly #recorded = new Set<number>();
+  /** The partitions whose leftover events may have started eager tasks. */
+  readonly #uncertain = new Map<number, Leftovers>();
+  /** Whether the znode has `isEager`. */
+  #eager: 'no' | 'recording' | 'recorded' = 'no';
   /** Events whose crashes have been added to their attempts. */
   readonly #charged = new WeakSet<PendingEvent>();
   /** How many more suspects there can be: no more events than this were in flight. */
@@ -107,6 +114,24 @@ export class CrashGuard {
     return this.#solo !== null || this.#waiting?.status === 'queued';
   }
 
+  /** Whether an eager task may begin now. The first call records that, and `onChange` follows. */
+  admitsEagerTask(): boolean {
+    if (this.isActive || this.#isStopping) return false;
+    if (this.#eager !== 'no') return this.#eager === 'recorded';
+    this.#eager = 'recording';
+    void this.#update((records) => (records.isEager = true)).then(() => {
+      this.#eager = 'recorded';
+      this.#options.onChange();
+    });
+    return false;
+  }
+
+  /** Whether an eager task may have run for the event, without a commit. */
+  mayHaveRunEagerly(event: PendingEvent): boolean {
+    const leftovers = this.#uncertain.size === 0 ? undefined : this.#uncertain.get(event.partition);
+    return leftovers !== undefined && event.kind.isPublished && isLeftover(event, leftovers);
+  }
+
   /** Call it before anything of these partitions starts. Never rejects. @returns those that have work left over, for `watch` */
   async recordStart(
     partitions: readonly number[],
@@ -129,7 +154,9 @@ export class CrashGuard {
         const before = again.has(partition) ? withoutStarts(records[partition]) : records[partition];
         const record = recordStart(before, oldest);
         records[partition] = record;
-        leftovers.set(partition, { record, atMs, end: offsets.get(partition)?.end ?? Infinity });
+        const found = { record, atMs, end: offsets.get(partition)?.end ?? Infinity };
+        leftovers.set(partition, found);
+        if (records.isEager) this.#uncertain.set(partition, found);
       }
     });
     if ([...leftovers.values()].some(({ record }) => hasSuspects(record))) {
@@ -210,7 +237,18 @@ export class CrashGuard {
   async onCleanStop(): Promise<void> {
     this.#isStopping = true;
     await this.#forget([...this.#recorded]);
+    if (await this.#mayForgetEager()) await this.#update((records) => delete records.isEager);
     await this.#writes.settled();
+  }
+
+  /** Not while a result is uncommitted, or an event that an earlier crash has left uncertain may still wait. */
+  async #mayForgetEager(): Promise<boolean> {
+    const { scheduler } = this.#options;
+    if (scheduler.out > 0) return false;
+    if (this.#uncertain.size === 0) return this.#eager !== 'no';
+    if (scheduler.stored > 0 || scheduler.fair?.hasBacklog) return false;
+    const offsets = await this.offsetsOf([...this.#uncertain.keys()]);
+    return [...this.#uncertain].every(([partition, { end }]) => (offsets.get(partition)?.unsettled ?? -1) >= end);
   }
 
   #endCause(partition: number): void {

@@ -35,6 +35,7 @@ import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
+import type { EagerStarts } from './eager-starts.ts';
 import { LINGER_LOOK_MS, type LingeringCalls } from './lingering-calls.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
@@ -52,6 +53,8 @@ interface Attempt {
   readonly task: StoredTask;
   readonly startedMs: number;
   readonly startedElapsedMs: number;
+  /** It has begun before its task was committed. */
+  readonly isEager: boolean;
   isRunning: boolean;
   /** Then a timeout is not the task's fault. */
   hasWaitedForDisk: boolean;
@@ -70,6 +73,7 @@ interface TaskAttemptsOptions {
   readonly queue: TaskQueue;
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
+  readonly eager: EagerStarts;
   readonly lingering: LingeringCalls;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -158,7 +162,7 @@ export class TaskAttempts {
 
   /** Starts as many tasks as may run. */
   start(now: Instant): void {
-    const { queue, records, outcomes, gate, intake } = this.#options;
+    const { queue, records, outcomes, eager } = this.#options;
     const [oldest] = this.#byRef.values();
     this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
     this.isStaggered = false;
@@ -166,19 +170,41 @@ export class TaskAttempts {
     const { isBehind } = outcomes;
     while (!this.hasSuspect && !this.isStaggered && !outcomes.isFull && !isBehind) {
       const next = queue.peek(now.elapsedMs);
-      const task = next && records.read(next.ref);
-      if (task === null) break;
-      if (this.diskProblem !== null) {
-        queue.nextMs = Math.min(queue.nextMs, now.elapsedMs + DISK_HOLD_MS);
-        break;
-      }
-      if (!gate.admitsTask(task, intake.store.keys.committed(task.key), this.size, now.elapsedMs)) {
-        this.gateProblem = gate.problem;
-        break;
-      }
-      this.#begin(task, now);
+      const held = eager.next(next);
+      const verdict = held === null ? 'begin' : this.#verdictOn(held, now.elapsedMs);
+      const task = held ?? (next && records.read(next.ref));
+      if (task === null || verdict === 'wait') break;
+      if (verdict === 'store') eager.store(task.key);
+      else if (this.#admits(task, held !== null, now.elapsedMs)) this.#begin(task, now);
+      else break;
     }
     for (const attempt of this.#unsent) this.#run(attempt);
+  }
+
+  /** Whether an eager task begins before its commit (E195). Only the store has the queues in which tasks wait for limits. */
+  #verdictOn(task: StoredTask, elapsedMs: number): 'begin' | 'wait' | 'store' {
+    const { queue, eager, intake } = this.#options;
+    const heldBy = queue.holdOf(task, elapsedMs);
+    if (heldBy === 'limits' || intake.guard?.isActive) return 'store';
+    if (heldBy === 'slots' || eager.wouldOvertake(task) || intake.guard?.admitsEagerTask() === false) return 'wait';
+    return eager.isAlone(task) && !this.isBusy(task.ref) ? 'begin' : 'store';
+  }
+
+  /** Whether the disk and the memory have room for it. */
+  #admits(task: StoredTask, isHeld: boolean, elapsedMs: number): boolean {
+    const { queue, gate } = this.#options;
+    if (this.diskProblem !== null) {
+      queue.nextMs = Math.min(queue.nextMs, elapsedMs + DISK_HOLD_MS);
+      return false;
+    }
+    if (gate.admitsTask(task, this.#recordOf(task, isHeld), this.size, elapsedMs)) return true;
+    this.gateProblem = gate.problem;
+    return false;
+  }
+
+  #recordOf({ key }: StoredTask, isEager: boolean): string | null {
+    const { keys } = this.#options.intake.store;
+    return isEager ? keys.latest(key) : keys.committed(key);
   }
 
   /** Why the disk lets no more tasks start; null if it does. */
@@ -196,7 +222,7 @@ export class TaskAttempts {
   }
 
   #begin(stored: StoredTask, { wallMs, elapsedMs }: Instant): void {
-    const { intake, queue, records, retry, step } = this.#options;
+    const { intake, queue, records, retry, step, eager } = this.#options;
     if (stored.isUncertain && this.waitsForOldCall(stored)) return;
     const load = intake.loadOf(stored.home);
     const isLeft = isLeftover(stored, load);
@@ -221,11 +247,13 @@ export class TaskAttempts {
         message: 'its thread or the process has ended repeatedly',
       });
     const solo = this.hasSuspect && isLeft ? intake.guard?.reserveSoloRun() : undefined;
+    eager.onBegun(task, elapsedMs);
     const attempt = {
       callId: ++this.#lastCallId,
       task,
       startedMs: wallMs,
       startedElapsedMs: elapsedMs,
+      isEager: eager.isHeld(task),
       isRunning: false,
       hasWaitedForDisk: false,
       abortedBy: null,
@@ -251,10 +279,10 @@ export class TaskAttempts {
   }
 
   #run(attempt: Attempt): void {
-    const { intake, records, sent, pipeline } = this.#options;
-    const { callId, task } = attempt;
-    const [record, resumed] = [intake.store.keys.committed(task.key), records.valueOf(task)];
-    const hasWritten = records.streams.hasWritten(task);
+    const { records, sent, pipeline } = this.#options;
+    const { callId, task, isEager } = attempt;
+    const [record, resumed] = [this.#recordOf(task, isEager), records.valueOf(task)];
+    const hasWritten = !isEager && records.streams.hasWritten(task);
     attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, hasWritten }, () =>
       taskEvent(task, pipeline),
     );

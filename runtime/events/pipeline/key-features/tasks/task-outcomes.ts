@@ -19,6 +19,7 @@ import type { WorkAccount } from '../../../../../core/kit/memory-budget.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
 import { TransientMap } from '../../../../../core/kit/transient-map.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
+import { instantOf } from '../../../shared/seams.ts';
 import { type Commit, type CommitPart, lettersOf } from '../../event-path/commit/commit.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
@@ -46,6 +47,7 @@ interface TaskOutcomesOptions {
   readonly pipeline: string;
   readonly intake: TaskIntake;
   readonly records: TaskRecords;
+  readonly isStartHeld: (task: StoredTask) => boolean;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -112,9 +114,10 @@ export class TaskOutcomes implements CommitPart {
 
   /** Gives the scheduler an outcome. @returns null if it has it already */
   offer(task: StoredTask): PendingEvent | null {
-    const { intake, pipeline, clock } = this.#options;
+    const { intake, pipeline, clock, isStartHeld } = this.#options;
     const [partition, event] = [intake.partitionOf(task.home) ?? task.home, taskEvent(task, pipeline)];
     const delivery = { topic: intake.topic.name, partition, offset: -1, key: task.key, event };
+    if (isStartHeld(task)) return intake.scheduler.joinOutcome(delivery, instantOf(clock));
     return intake.scheduler.timers.armOutcome(delivery, Math.min(task.dueMs, Math.floor(clock.now())));
   }
 
@@ -180,12 +183,19 @@ export class TaskOutcomes implements CommitPart {
   }
 
   onCommitted(commit: Commit): void {
-    const taken = takenBy(commit);
-    if (taken !== null && this.#taking.get(taken.ref) === commit) this.#taking.delete(taken.ref);
+    const taken = this.#endTaking(commit);
+    // A task that has begun and ended in one transaction leaves no record to say so.
+    if (taken !== null && this.#held.get(taken.ref)?.task.id === taken.id) this.forget(taken.ref);
   }
 
   onUndone(commit: Commit): void {
-    this.onCommitted(commit);
+    this.#endTaking(commit);
+  }
+
+  #endTaking(commit: Commit): ReturnType<typeof takenBy> {
+    const taken = takenBy(commit);
+    if (taken !== null && this.#taking.get(taken.ref) === commit) this.#taking.delete(taken.ref);
+    return taken;
   }
 
   #commit(held: Held): void {

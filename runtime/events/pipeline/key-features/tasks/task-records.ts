@@ -5,11 +5,13 @@
 
 import { NEVER } from '../../../../../core/events/state/record-format.ts';
 import type { RequestEnd } from '../../../../../core/events/task-requests/task-reply.ts';
-import { orderText, raisedTo, withoutPriority } from '../../../../../core/events/tasks/lineage.ts';
+import { raisedTo, withoutPriority } from '../../../../../core/events/tasks/lineage.ts';
 import {
   type EndedTask,
   endText,
+  firstRef,
   isOpen,
+  type NewTask,
   nextRef,
   rebalanceNoteName,
   refRange,
@@ -93,11 +95,25 @@ export class TaskRecords implements CommitPart {
 
   addRecords({ events, result: { tasks, clearsStream } }: Commit, draft: Draft): void {
     if (clearsStream) this.streams.clear(addressOf(events), draft);
-    for (const change of tasks ?? []) this.#change(addressOf(events), change, draft);
+    for (const change of tasks ?? []) this.#change(addressOf(events), change, draft, events[0]?.delivery.isUncertain);
+  }
+
+  /** Of the key's committed tasks of this name. */
+  lastRefOf(key: string, name: string): string | undefined {
+    const { from, before } = refRange(key, name);
+    return this.#intake.store.mirror.read((records) => records.noteNames({ from, before, limit: 1, reverse: true }))[0];
+  }
+
+  /** The task as a commit stores it if its key has no other of this name. */
+  firstTask({ key, partition: home }: ReturnType<typeof addressOf>, name: string, task: NewTask): StoredTask {
+    const [ref, load] = [firstRef(key, name), this.#intake.loadOf(home).id];
+    const dueMs = task.request && task.timeoutMs ? Math.ceil(task.request.sentMs + task.timeoutMs) : 0;
+    const lineage = this.#intake.settings.fairness?.priorities ? task.lineage : withoutPriority(task.lineage);
+    return { ref, home, key, name, load, status: 'ready', attempt: 1, dueMs, ...task, lineage };
   }
 
   /** Commits a change of a ready task. @param onSettled  gets false if it was refused, or the task is no longer ready here */
-  write({ ref, id, home }: StoredTask, write: TaskWrite, onSettled: (isApplied: boolean) => void): void {
+  write({ ref, id, home, key }: StoredTask, write: TaskWrite, onSettled: (isApplied: boolean) => void): void {
     const partition = this.#intake.partitionOf(home) ?? home;
     const isOurs = this.#intake.stillOwns([partition]);
     let isApplied = false;
@@ -112,7 +128,7 @@ export class TaskRecords implements CommitPart {
         write.add(task, draft);
       },
     };
-    const commit = { type: 'records', what: 'a task', events: [], result: {}, writer } as const;
+    const commit = { type: 'records', what: 'a task', key, events: [], result: {}, writer } as const;
     this.#commits.add({ ...commit, isRetried: write.isRetried, onSettled: (isDone) => onSettled(isDone && isApplied) });
   }
 
@@ -185,17 +201,16 @@ export class TaskRecords implements CommitPart {
   /** Only the last task of a name can still need an abort. */
   #change(
     { key, partition }: ReturnType<typeof addressOf>,
-    { name, task, imported, redrives, priority }: TaskChange,
+    { name, task, imported, redrives, priority, isEager }: TaskChange,
     draft: Draft,
+    isUncertain?: true,
   ): void {
     const range = refRange(key, name);
     // Repeating an import does no harm.
     if (imported && this.#intake.store.notes({ ...range, limit: 100 }).some((one) => taskIn(one)?.id === imported.id))
       return;
     const lastRefs = this.#lastRefs.get(draft) ?? new Map<string, string>();
-    const lastRef =
-      lastRefs.get(range.from) ??
-      this.#intake.store.mirror.read((records) => records.noteNames({ ...range, limit: 1, reverse: true }))[0];
+    const lastRef = lastRefs.get(range.from) ?? this.lastRefOf(key, name);
     const last = lastRef === undefined ? null : this.read(lastRef, draft);
     const replaces = last !== null && isOpen(last);
     if (redrives !== undefined && replaces && last.letter)
@@ -207,14 +222,16 @@ export class TaskRecords implements CommitPart {
     if (replaces && !last.isAborted)
       put({ ...last, isAborted: true, lineage: raisedTo(last.lineage, hasPriorities ? priority : undefined) }, draft);
     if (task === null) return;
-    const ref = lastRef === undefined ? range.from + orderText(0) : nextRef(lastRef);
-    const load = this.#intake.loadOf(partition).id;
-    this.#lastRefs.set(draft, lastRefs.set(range.from, ref));
-    const dueMs = task.request && task.timeoutMs ? Math.ceil(task.request.sentMs + task.timeoutMs) : 0;
-    const lineage = hasPriorities ? task.lineage : withoutPriority(task.lineage);
-    const status = replaces ? 'blocked' : 'ready';
-    const added: StoredTask = { ref, home: partition, key, name, load, status, attempt: 1, dueMs, ...task, lineage };
-    if (imported === undefined) return put(added, draft);
+    const first = this.firstTask({ key, partition }, name, task);
+    const added: StoredTask =
+      lastRef === undefined ? first : { ...first, ref: nextRef(lastRef), status: replaces ? 'blocked' : 'ready' };
+    this.#lastRefs.set(draft, lastRefs.set(range.from, added.ref));
+    if (imported !== undefined) return this.#import(added, imported, draft);
+    // Without a load, it counts as left over: its next start is recorded, so that a crash counts.
+    draft.create(noteOf(isEager && isUncertain ? { ...added, isUncertain, load: '' } : added));
+  }
+
+  #import(added: StoredTask, imported: NonNullable<TaskChange['imported']>, draft: Draft): void {
     const { hasEnded, value, lines, ...progress } = imported;
     // An imported outcome comes after the topic's current events. An imported open task may have run before its export.
     const end = hasEnded && ({ status: 'ended', dueMs: Math.floor(draft.nowMs) } as const);
@@ -222,21 +239,17 @@ export class TaskRecords implements CommitPart {
       { ...added, ...progress, ...end, isUncertain: progress.isUncertain || !hasEnded, hasValue: value !== '' },
       draft,
     );
-    if (value !== '') putNote(added, valueNameOf(ref), value, draft);
+    if (value !== '') putNote(added, valueNameOf(added.ref), value, draft);
     if (lines) this.streams.restore({ ...added, id: imported.id }, lines, draft);
   }
 }
 
 function put(task: StoredTask, draft: Draft): void {
-  const note = {
-    type: 'note',
-    partition: task.home,
-    name: task.ref,
-    text: taskText(task),
-    expiresMs: NEVER,
-    task,
-  } as const;
-  draft.add(note);
+  draft.add(noteOf(task));
+}
+
+function noteOf(task: StoredTask) {
+  return { type: 'note', partition: task.home, name: task.ref, text: taskText(task), expiresMs: NEVER, task } as const;
 }
 
 function putNote({ home: partition }: StoredTask, name: string, text: string | null, draft: Draft): void {

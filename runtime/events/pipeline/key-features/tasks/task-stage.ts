@@ -1,18 +1,22 @@
 /** How far a task has come. A task's start is not stored, so only the process that has its partition can tell. */
 
 import { isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
-import { refRange } from '../../../../../core/events/tasks/task-record.ts';
+import { firstRef, refRange } from '../../../../../core/events/tasks/task-record.ts';
 import type { TaskStage } from '../../../../../core/hooks/key-access.ts';
 import type { TaskIntake } from './task-records.ts';
 import type { Tasks } from './tasks.ts';
 
-/** Of the key's latest task of this name. One that is not committed yet is `waiting`. */
+/** Of the key's latest task of this name. One that is not committed yet is `waiting`, unless it is eager and has begun. */
 export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: string, name: string): TaskStage {
   const task = intake.store.mirror.read((records) => {
     const [ref] = records.noteNames({ ...refRange(key, name), limit: 1, reverse: true });
     return ref === undefined ? null : records.task(ref);
   });
-  if (task === null || task.status === 'blocked') return 'waiting';
+  if (task === null) {
+    const ref = firstRef(key, name);
+    return attempts.startOf(ref) !== undefined || outcomes.has(ref) ? 'running' : 'waiting';
+  }
+  if (task.status === 'blocked') return 'waiting';
   // A call that an earlier handler has left behind may still run.
   const lingers = task.dueMs > 0 && task.lingersMs === task.dueMs;
   if (lingers || attempts.startOf(task.ref) !== undefined) return 'running';

@@ -36,8 +36,8 @@ export function taskStatusOf(
   if (tasks === null && open + ended + requests === 0) return {};
   if (tasks === null)
     return { tasks: { running: 0, waiting: open + requests, ended, retried: 0, failed: 0, reason: UNDECLARED } };
-  const { attempts, outcomes } = tasks;
-  const waiting = Math.max(0, open - attempts.size - outcomes.held);
+  const { attempts, outcomes, eager } = tasks;
+  const waiting = Math.max(0, open + eager.size - attempts.size - outcomes.held);
   const reason = requestProblem ?? (waiting === 0 ? null : reasonToWait(tasks, isPaused));
   return {
     tasks: {

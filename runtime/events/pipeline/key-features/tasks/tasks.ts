@@ -5,7 +5,8 @@
  *                                ▲                    │ retry      │
  *                                └────────────────────┴────────────┘
  *
- * Starts and aborts follow from committed records alone, so they are the same after a restart, and nothing here outlives a reload.
+ * Starts and aborts follow from committed records, so they are the same after a restart, and nothing here outlives a reload. Only an
+ * `eager` task may begin before its record: see eager-starts.ts.
  */
 
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
@@ -30,10 +31,11 @@ import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../../base/handler/task-writes.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
-import type { CommitPart, Commits } from '../../event-path/commit/commit.ts';
+import type { CommitPart, Commits, HeldCommits } from '../../event-path/commit/commit.ts';
 import type { LeavingTasks } from '../../event-path/intake/handover.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
 import { BackoffShift } from './backoff-shift.ts';
+import { EagerStarts } from './eager-starts.ts';
 import { LingeringCalls } from './lingering-calls.ts';
 import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
@@ -56,7 +58,7 @@ interface TasksOptions {
   readonly main: MainServices;
   readonly hasStreamReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
-  readonly commits: Pick<Commits, 'add'>;
+  readonly commits: Pick<Commits, 'add'> & HeldCommits;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
   readonly signal: AbortSignal;
@@ -69,6 +71,7 @@ export class Tasks implements LeavingTasks {
   readonly queue: TaskQueue;
   readonly attempts: TaskAttempts;
   readonly outcomes: TaskOutcomes;
+  readonly eager: EagerStarts;
   /** Requests whose time is up, by task id, with the pipeline that replies. `TaskRequests` takes them. */
   readonly overdueRequests = new Map<string, string>();
   /** The stop's time is over. */
@@ -92,9 +95,12 @@ export class Tasks implements LeavingTasks {
   constructor(options: TasksOptions) {
     const { intake, sent, commits, seams, signal } = options;
     const records = new TaskRecords(intake, commits, new StreamWriter(intake, options.hasStreamReader));
-    const outcomes = new TaskOutcomes({ ...options, records, clock: seams.clock });
+    const { clock } = seams;
+    const isRunning = (ref: string): boolean => this.attempts.startOf(ref) !== undefined;
+    const eager = new EagerStarts({ intake, records, commits, clock, isRunning, slots: () => queue.slots });
+    const outcomes = new TaskOutcomes({ ...options, records, clock, isStartHeld: (task) => eager.isHeld(task) });
     const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
-    const queue = new TaskQueue({
+    const queue: TaskQueue = new TaskQueue({
       ...sent.options,
       read: (use) => this.#read(use),
       isOwn: this.#mayStartIn,
@@ -113,7 +119,9 @@ export class Tasks implements LeavingTasks {
     this.#backoffs = new BackoffShift(intake, records, options.onChange);
     this.isPaused = options.areTasksPaused();
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
-    this.parts = [outcomes, records];
+    this.parts = [outcomes, records, eager];
+    this.eager = eager;
+    eager.onUndoneTask = ({ ref }) => this.#revoke((task) => task.ref === ref, 'its start was not committed');
     this.queue = queue;
     this.outcomes = outcomes;
     this.attempts = new TaskAttempts({
@@ -121,6 +129,7 @@ export class Tasks implements LeavingTasks {
       queue,
       records,
       outcomes,
+      eager,
       lingering: this.#lingering,
       onFree: ({ ref }) => this.#freed.add(ref),
     });
@@ -170,13 +179,16 @@ export class Tasks implements LeavingTasks {
     this.queue.nextMs = Infinity;
     if (guard?.hasSoloRun) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
     if (elapsedMs < this.#suspectsMs) this.#nextMs = Math.min(this.#nextMs, this.#suspectsMs);
-    else if (mayStart && !this.isStopped && !this.isPaused) store.mirror.attempt(() => this.attempts.start(now));
+    if (mayStart && !this.isStopped && !this.isPaused && elapsedMs >= this.#suspectsMs) {
+      store.mirror.attempt(() => this.attempts.start(now));
+      this.eager.storeOverdue(elapsedMs);
+    } else this.eager.storeAll();
     this.outcomes.commitHeld(elapsedMs, mayStart);
   }
 
   /** Milliseconds until it has something to do. */
   waitMs({ elapsedMs }: Instant): number {
-    return Math.max(0, Math.min(this.#nextMs, this.queue.nextMs, this.outcomes.nextMs) - elapsedMs);
+    return Math.max(0, Math.min(this.#nextMs, this.queue.nextMs, this.outcomes.nextMs, this.eager.nextMs) - elapsedMs);
   }
 
   find(outcome: PendingEvent): EndedTask | null {
@@ -206,6 +218,7 @@ export class Tasks implements LeavingTasks {
 
   /** The pipeline is paused. */
   recall(): void {
+    this.eager.storeAll();
     this.attempts.recall();
     queueMicrotask(this.#options.onChange);
   }
@@ -236,6 +249,7 @@ export class Tasks implements LeavingTasks {
 
   /** A partition is about to move, so none of its tasks starts any more. */
   onLeaving(): void {
+    this.eager.storeAll();
     this.#loads = null;
   }
 
@@ -258,12 +272,14 @@ export class Tasks implements LeavingTasks {
   }
 
   onDropped(reason: string): void {
+    this.eager.storeAll();
     this.#revoke(({ home }) => !this.#isOwn(home), reason);
   }
 
   /** Ends the keys' tasks, and starts none of them while their records are removed. @param keys  null once that is over */
   onErasing(keys: KeyMatcher | null): void {
     this.#erasing = keys;
+    this.eager.storeAll();
     this.#revoke(({ key }) => keys?.has(key) === true, 'its key was erased');
   }
 

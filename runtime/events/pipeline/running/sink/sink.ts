@@ -178,7 +178,10 @@ export class Sink implements IntakeReader {
     const common = {
       ...options,
       gate,
-      commits: { add: (commit: Commit) => this.#committer.add(commit) },
+      commits: {
+        add: (commit: Commit) => this.#committer.add(commit),
+        release: (commit: Commit) => this.#committer.release(commit),
+      },
       signal,
       onChange,
     };
@@ -206,6 +209,7 @@ export class Sink implements IntakeReader {
       room: this.#disk.room,
       parts,
       address,
+      holds: (commit) => this.tasks?.eager.holds(commit) === true,
       listener: () => this.#executor,
     });
     const isRunning = (): boolean => this.isRunning;

@@ -1,0 +1,209 @@
+/**
+ * Lets an `eager` task begin before the result that starts it is committed (E195). Its event is durable, so a crash loses nothing.
+ *
+ *     result ──▶ held, waiting ──▶ held, begun ──▶ the result of onTask ──▶ one transaction has both results, and no task
+ *                      │                │
+ *                      └────────────────┴──▶ stored, like any other task. A call that has begun continues
+ *
+ * This file only holds a commit back. `TaskAttempts` owns the call from its first moment, so whatever waits for a task, or aborts it,
+ * does so for this one too. Any later commit of the key stores the held one first, which keeps their order.
+ */
+
+import { type ReadyEntry, rankOf } from '../../../../../core/events/tasks/task-index.ts';
+import type { StoredTask, TaskChange } from '../../../../../core/events/tasks/task-record.ts';
+import type { Clock } from '../../../../../core/hooks/steps.ts';
+import { addressOf, type Commit, type CommitPart, type HeldCommits } from '../../event-path/commit/commit.ts';
+import type { TaskIntake, TaskRecords } from './task-records.ts';
+import { taskCountsOf } from './task-status.ts';
+
+/** How long a call may run before its task is stored. With more slots, each call waits longer for the thread. */
+const HOLD_MS = { min: 25, perSlot: 1, max: 250 };
+/**
+ * Held starts keep their credits, so they may wait for slots only while that is about as fast as storing them. Each task that begins
+ * lets them wait this much longer, up to `HOLD_MS.max` ahead.
+ */
+const WAIT_MS_PER_TASK = 1;
+/** Behind more stored tasks than this, a start does not wait. */
+const STORED_MAX = 4096;
+
+interface HeldStart {
+  readonly commit: Commit;
+  readonly task: StoredTask;
+  /** Once it has begun: the elapsed time at which it is stored, if its call still runs. */
+  untilMs: number;
+}
+
+interface EagerStartsOptions {
+  readonly intake: TaskIntake;
+  readonly records: TaskRecords;
+  readonly commits: HeldCommits;
+  readonly clock: Clock;
+  readonly slots: () => { readonly all: number; readonly free: number };
+  readonly isRunning: (ref: string) => boolean;
+}
+
+export class EagerStarts implements CommitPart {
+  /** The elapsed time at which `storeOverdue` has more to do. */
+  nextMs = Infinity;
+  readonly #options: EagerStartsOptions;
+  /** By key, the oldest first. */
+  readonly #waiting = new Map<string, HeldStart>();
+  readonly #begun = new Map<string, HeldStart>();
+  /** Results on their way to the store: those whose tasks have begun, and those with tasks that no search finds yet. */
+  readonly #storedBegun = new Map<Commit, StoredTask>();
+  readonly #storedWaiting = new Set<Commit>();
+  /** The elapsed time until which starts may wait for a slot. */
+  #waitUntilMs = 0;
+  /** The store is about to lack a task that has begun, because its result was refused or discarded. */
+  onUndoneTask: (task: StoredTask) => void = () => {};
+
+  constructor(options: EagerStartsOptions) {
+    this.#options = options;
+  }
+
+  /** Tasks that wait or have begun, and that the store does not count yet. */
+  get size(): number {
+    return this.#waiting.size + this.#begun.size + this.#storedBegun.size;
+  }
+
+  /** Whether the task has begun, and its start is still held. */
+  isHeld({ key, ref }: StoredTask): boolean {
+    return this.#begun.get(key)?.task.ref === ref;
+  }
+
+  /** The committer asks this for each new commit. */
+  holds(commit: Commit): boolean {
+    if (this.#waiting.size + this.#begun.size > 0) {
+      if (commit.type === 'records' && commit.key !== undefined) this.store(commit.key);
+      for (const { delivery } of commit.events) if (delivery.key !== null) this.store(delivery.key);
+    }
+    if (commit.result.tasks === undefined) return false;
+    const task = this.#eagerTaskOf(commit);
+    if (task === null) {
+      this.#storedWaiting.add(commit);
+      return false;
+    }
+    const { slots, clock } = this.#options;
+    if (this.#waiting.size === 0 && slots().free > 0)
+      this.#waitUntilMs = Math.max(this.#waitUntilMs, clock.elapsedMs() + this.#holdMs);
+    this.#waiting.set(task.key, { commit, task, untilMs: Infinity });
+    return true;
+  }
+
+  /** Null unless the result starts one eager task, and has no effect that the task could miss or that others could refuse. */
+  #eagerTaskOf(commit: Commit): StoredTask | null {
+    const { intake, records, clock } = this.#options;
+    const { tasks = [], znodes, events: emitted, entries } = commit.result;
+    const [change, event] = [tasks[0], commit.events[0]];
+    if (tasks.length !== 1 || !change?.isEager || change.task === null || commit.type !== 'handled') return null;
+    if (znodes?.length || emitted?.length || entries !== undefined) return null;
+    // Only an event comes again after a crash, and says that its task may have run.
+    if (!event?.kind.isPublished || event.delivery.isUncertain || event.status !== 'committing') return null;
+    // A process that has lost a partition learns that from its commit. In a test topology, no hold would end by itself.
+    if (intake.store.isShared || clock.isVirtual) return null;
+    const task = records.firstTask(addressOf(commit.events), change.name, change.task);
+    return this.#waiting.size === 0 || !needsSorting(task, intake) ? task : null;
+  }
+
+  /** The waiting task that goes next; null if a stored one does. @param stored  the first of those that may start */
+  next(stored: ReadyEntry | null): StoredTask | null {
+    const task = this.#firstWaiting;
+    if (stored === null || task === null) return task;
+    return this.#options.intake.settings.fairness?.perTenant || stored.at < rankOf(task) ? null : task;
+  }
+
+  /** Whether its key has no other event, which might replace or cancel it, and no earlier task of its name. */
+  isAlone({ key, name }: StoredTask): boolean {
+    const { intake, records } = this.#options;
+    const event = this.#waiting.get(key)?.commit.events[0];
+    return event !== undefined && intake.scheduler.isAlone(event) && records.lastRefOf(key, name) === undefined;
+  }
+
+  /** Whether it would overtake a task that is on its way to the store. */
+  wouldOvertake(task: StoredTask): boolean {
+    if (this.#storedWaiting.size === 0) return false;
+    const rank = rankOf(task);
+    const isEarlier = ({ task: other }: TaskChange): boolean => other !== null && !other.unsent && rankOf(other) < rank;
+    for (const { result } of this.#storedWaiting) if (result.tasks?.some(isEarlier)) return true;
+    return false;
+  }
+
+  /** Call it for each task that begins, also a stored one. */
+  onBegun({ key, ref }: StoredTask, elapsedMs: number): void {
+    this.#waitUntilMs = Math.min(Math.max(this.#waitUntilMs, elapsedMs) + WAIT_MS_PER_TASK, elapsedMs + HOLD_MS.max);
+    const start = this.#waiting.get(key);
+    if (start?.task.ref !== ref) return;
+    start.untilMs = elapsedMs + this.#holdMs;
+    this.#waiting.delete(key);
+    this.#begun.set(key, start);
+  }
+
+  /** Call it after the tasks that can begin have begun. */
+  storeOverdue(elapsedMs: number): void {
+    if (this.#waiting.size > 0 && !this.#mayWait(elapsedMs)) for (const key of this.#waiting.keys()) this.store(key);
+    this.nextMs = this.#waiting.size > 0 ? this.#waitUntilMs : Infinity;
+    for (const { task, untilMs } of this.#begun.values()) {
+      if (untilMs > elapsedMs) {
+        this.nextMs = Math.min(this.nextMs, untilMs);
+        return;
+      }
+      // An outcome has a hold of its own.
+      if (this.#options.isRunning(task.ref)) this.store(task.key);
+    }
+  }
+
+  #mayWait(elapsedMs: number): boolean {
+    const { intake } = this.#options;
+    const first = this.#firstWaiting;
+    if (elapsedMs >= this.#waitUntilMs || first === null || needsSorting(first, intake)) return false;
+    const { open, delayed = 0 } = taskCountsOf(intake);
+    return open - delayed <= STORED_MAX;
+  }
+
+  /** Lets the key's held result go to the store, if it has one. */
+  store(key: string): void {
+    const begun = this.#begun.get(key);
+    const start = begun ?? this.#waiting.get(key);
+    if (start === undefined) return;
+    (begun === undefined ? this.#waiting : this.#begun).delete(key);
+    if (begun === undefined) this.#storedWaiting.add(start.commit);
+    else this.#storedBegun.set(start.commit, start.task);
+    this.#options.commits.release(start.commit);
+  }
+
+  storeAll(): void {
+    for (const key of [...this.#begun.keys(), ...this.#waiting.keys()]) this.store(key);
+    this.nextMs = Infinity;
+  }
+
+  countOf(): number {
+    return 0;
+  }
+
+  addRecords(): void {}
+
+  onCommitted(commit: Commit): void {
+    if (commit.result.tasks !== undefined && !this.#storedBegun.delete(commit)) this.#storedWaiting.delete(commit);
+  }
+
+  onUndone(commit: Commit): void {
+    const task = this.#storedBegun.get(commit);
+    this.onCommitted(commit);
+    if (task === undefined) return;
+    for (const event of commit.events) event.isUncertain = true;
+    this.onUndoneTask(task);
+  }
+
+  get #firstWaiting(): StoredTask | null {
+    return this.#waiting.size === 0 ? null : (this.#waiting.values().next().value?.task ?? null);
+  }
+
+  get #holdMs(): number {
+    return Math.min(Math.max(HOLD_MS.min, HOLD_MS.perSlot * this.#options.slots().all), HOLD_MS.max);
+  }
+}
+
+/** Held starts wait first come, first served. Only the store sorts tasks by tenant and priority. */
+function needsSorting({ lineage }: StoredTask, { settings }: TaskIntake): boolean {
+  return lineage.priority !== undefined || Boolean(settings.fairness?.perTenant);
+}

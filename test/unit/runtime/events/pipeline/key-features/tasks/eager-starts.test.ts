@@ -1,0 +1,283 @@
+import { NonRetryableError } from '../../../../../../../core/events/results/failure.ts';
+import type { Clock } from '../../../../../../../core/hooks/steps.ts';
+import type { TaskContext, TaskSetting } from '../../../../../../../core/hooks/tasks.ts';
+import { MemoryEventLog } from '../../../../../../../runtime/app/testing/memory-event-log.ts';
+import { type PathOptions, PathRig } from '../../../../../../support/path-rig.ts';
+import { assert, suite } from '../../../../../../support/suite.ts';
+
+const t = suite('runtime/events/pipeline/tasks, eager');
+const NEVER = new AbortController().signal;
+
+type Run = (context: TaskContext & { readonly clock: Clock; readonly key: string }) => unknown;
+
+/**
+ * An event starts the task `job`, and the type `cancel` aborts it. A key's state is the last thing that has happened to it.
+ * `starts` has each call, with a `!` if its start was not committed yet. `records` counts those of the state topic.
+ */
+async function withEagerTasks(run: Run, options: Partial<PathOptions<string>> = {}) {
+  const [starts, uncertain]: [string[], string[]] = [[], []];
+  const rig: PathRig<string> = new PathRig<string>({
+    declares: { tasks: true },
+    ...options,
+    handler: (clock) => ({
+      handle({ type, id, data }, { isUncertain, replyLater }) {
+        if (isUncertain) uncertain.push(id);
+        if (type === 'cancel') return { tasks: { job: null } };
+        const { more, ...setting } = (data ?? {}) as TaskSetting & { more?: object };
+        return { state: `started ${id}`, tasks: { job: { eager: true, data: replyLater(), ...setting } }, ...more };
+      },
+      async runTask({ key }, context) {
+        starts.push((await stateOf(key)) === context.state ? key : `${key}!`);
+        return await run({ ...context, clock, key });
+      },
+      onTask: ({ result, error, data: to }) => ({
+        state: error ? `${error.code ?? error.message}${error.isUncertain ? '?' : ''}` : String(result),
+        replies: typeof to === 'string' ? [{ to, reply: result }] : [],
+      }),
+    }),
+  });
+  // The runtime starts nothing early in a test topology.
+  Object.defineProperty(rig.clock, 'isVirtual', { value: false });
+  await rig.restart();
+  const records = async () => (await new MemoryEventLog(rig.znodes, rig.clock).localTopics().endsOf('p.state'))[0];
+  const stateOf = (key: string): Promise<unknown> => rig.pipelines.keysOf('p').stateOf(key);
+  return { rig, clock: rig.clock, starts, uncertain, records, stateOf };
+}
+
+const keys = (count: number): string[] => Array.from({ length: count }, (_, n) => `k${n}`);
+const instant: Run = () => 'done';
+const lasting =
+  (ms: number): Run =>
+  ({ clock, signal }) =>
+    clock.wait(ms, signal).then(() => 'done');
+
+for (const propagator of ['log', 'memory']) {
+  t(
+    `over ${propagator}, an eager task that ends within its hold takes one record, and sees its result's state`,
+    async () => {
+      const { rig, clock, starts, records, stateOf } = await withEagerTasks(
+        async (context) => `${await lasting(20)(context)} after ${context.state}`,
+        { config: { propagator } },
+      );
+      await rig.publish(['1:a']);
+      assert.equal([starts, await stateOf('a'), rig.status.tasks?.running], [['a!'], undefined, 1]);
+      assert.equal([rig.status.work?.running, rig.status.work?.waiting], [1, 0]);
+      await clock.advance(20);
+      assert.equal([await stateOf('a'), rig.status.inFlight], ['done after started 1', 0]);
+      if (propagator === 'log') assert.is(await records(), 1);
+      assert.equal([rig.status.tasks?.waiting, rig.status.tasks?.ended], [0, 0]);
+    },
+  );
+}
+
+t('a backlog of instant eager tasks runs in order within the slots, and takes one record for each', async () => {
+  let [running, most] = [0, 0];
+  const run: Run = async ({ clock }) => {
+    most = Math.max(most, ++running);
+    await clock.wait(1, NEVER);
+    running -= 1;
+  };
+  const { rig, clock, starts, records } = await withEagerTasks(run, { settings: { concurrency: 4 } });
+  await rig.publish(keys(1100));
+  await clock.advance(400);
+  assert.equal([starts, most, await records()], [keys(1100).map((key) => `${key}!`), 4, 1100]);
+});
+
+t('starts do not wait in memory behind slow tasks, and the stored ones keep their order', async () => {
+  const { rig, clock, starts, stateOf } = await withEagerTasks(lasting(1000), { settings: { concurrency: 1 } });
+  await rig.publish(['a', 'b', 'c']);
+  await clock.advance(30);
+  assert.equal([await stateOf('a'), await stateOf('c'), rig.status.inFlight], ['started a', 'started c', 0]);
+  await clock.advance(965);
+  await rig.publish(['d']);
+  await clock.advance(5000);
+  assert.equal([starts, await stateOf('a')], [['a!', 'b', 'c', 'd'], 'done']);
+});
+
+const STORED_AT_ONCE: Record<string, Run> = {
+  checkpoints: async ({ checkpoint, clock }) => await checkpoint(1).then(() => clock.wait(10, NEVER)),
+  writes: async ({ write, clock }) => await Promise.resolve(write('chunk')).then(() => clock.wait(10, NEVER)),
+  throws: ({ attempt }) => (attempt === 1 ? Promise.reject(new Error('once')) : undefined),
+};
+for (const [what, run] of Object.entries(STORED_AT_ONCE)) {
+  t(`an eager task that ${what} is stored at once, and goes on as any other`, async () => {
+    const { rig, clock, starts, stateOf } = await withEagerTasks(run);
+    await rig.publish(['a']);
+    assert.is(await stateOf('a'), 'started a');
+    await clock.advance(1000);
+    assert.equal([await stateOf('a'), starts], ['undefined', what === 'throws' ? ['a!', 'a'] : ['a!']]);
+  });
+}
+
+t('an eager task that fails for good has its outcome in the same commit', async () => {
+  const { rig, stateOf } = await withEagerTasks(() => Promise.reject(new NonRetryableError('no')));
+  await rig.publish(['a']);
+  assert.is(await stateOf('a'), 'no');
+});
+
+t('a task waits for its commit unless it is eager, and its result has no other task or effect', async () => {
+  const { rig, clock, starts } = await withEagerTasks(instant, { config: { topics: { in: {}, out: {} } } });
+  await rig.publish(['plain'], { data: { eager: false } });
+  await rig.publish(['emits'], { data: { more: { events: [{ topic: 'out', event: { type: 'x' } }] } } });
+  await rig.publish(['two'], { data: { more: { tasks: { one: { eager: true }, two: { eager: true } } } } });
+  await clock.advance(100);
+  assert.equal(starts, ['plain', 'emits', 'two', 'two']);
+});
+
+t(
+  'an eager task overtakes no task that is on its way to the store, and an urgent one overtakes those in memory',
+  async () => {
+    const settings = { concurrency: 1, priorities: true };
+    const { rig, clock, starts } = await withEagerTasks(lasting(1), { settings });
+    const event = (partitionkey: string, more = {}) => ({ type: 'job', partitionkey, ...more });
+    await rig.pipelines.publish('in', [event('a', { data: { eager: false } }), event('b'), event('c'), event('d')]);
+    await clock.advance(0);
+    await rig.publish(['urgent'], { priority: 1 });
+    await clock.advance(100);
+    assert.equal(
+      starts.map((one) => one.replace('!', '')),
+      ['a', 'urgent', 'b', 'c', 'd'],
+    );
+  },
+);
+
+const LIMITS = {
+  'its rate': { settings: { limits: { perSecond: 1, burst: 1 } } },
+  'limits.concurrent': { settings: { limits: { concurrent: 1 } } },
+  'its tenant': { settings: { limits: { perTenant: { concurrent: 1 } } } },
+  'its limiter': { settings: { limiter: 'api' }, config: { limiters: { api: { concurrent: 1 } } } },
+};
+for (const [limit, { settings, ...more }] of Object.entries(LIMITS)) {
+  t(`an eager task counts against ${limit}, and waits for that in the store`, async () => {
+    const { rig, clock, starts } = await withEagerTasks(lasting(1000), {
+      ...more,
+      settings: { concurrency: 10, ...settings },
+    });
+    await rig.publish(['first']);
+    await clock.advance(2000);
+    await rig.publish(['acme/a']);
+    await rig.publish(['acme/b']);
+    await clock.advance(900);
+    assert.equal(starts.slice(1), ['acme/a!']);
+    await clock.advance(200);
+    assert.equal(starts.slice(1), ['acme/a!', 'acme/b']);
+  });
+}
+
+t('no eager task begins while tasks are paused, or while another event of its key is queued', async () => {
+  const { rig, clock, starts, stateOf } = await withEagerTasks(instant);
+  await rig.pipelines.publish('in', [
+    { type: 'job', partitionkey: 'a' },
+    { type: 'cancel', partitionkey: 'a' },
+  ]);
+  await clock.advance(100);
+  assert.equal([starts.includes('a!'), await stateOf('a')], [false, 'cancelled']);
+  await rig.pipelines.pause('p', { only: 'tasks' });
+  await rig.publish(['b']);
+  assert.equal([starts, await stateOf('b')], [[], 'started b']);
+});
+
+t('a cancel aborts an eager task within its hold, and a new start replaces it', async () => {
+  const { rig, clock, starts, stateOf } = await withEagerTasks(lasting(20), { settings: { concurrency: 2 } });
+  await rig.publish(['1:a', '2:b']);
+  await rig.publish(['3:a'], { type: 'cancel' });
+  await rig.publish(['4:b']);
+  assert.is(await stateOf('a'), 'cancelled?');
+  await clock.advance(100);
+  assert.equal([starts, await stateOf('b')], [['a!', 'b!', 'b'], 'done']);
+});
+
+t('an erase aborts an eager task within its hold, and leaves nothing', async () => {
+  const aborted: string[] = [];
+  const { rig, clock, starts, stateOf } = await withEagerTasks(({ signal, key, clock }) =>
+    clock.wait(20, signal).catch(() => aborted.push(key)),
+  );
+  await rig.publish(['a', 'b']);
+  await rig.during(rig.pipelines.erase('a'), () => false);
+  await clock.advance(1000);
+  assert.equal([starts.length, aborted, await stateOf('a'), await stateOf('b')], [2, ['a'], undefined, 'undefined']);
+});
+
+for (const how of ['stop', 'pause', 'reload'] as const) {
+  t(`a ${how} within the hold lets the eager task finish, and repeats nothing`, async () => {
+    const { rig, clock, starts, uncertain, stateOf } = await withEagerTasks(lasting(20), {
+      settings: { concurrency: 1 },
+    });
+    await rig.publish(['a', 'b']);
+    if (how === 'reload') await rig.during(rig.reload(), () => Boolean(rig.status.tasks?.running));
+    else await rig.during<unknown>(how === 'stop' ? rig.pipelines.stop() : rig.pipelines.pause('p'));
+    if (how === 'pause') await clock.advance(100).then(() => rig.pipelines.resume('p'));
+    if (how === 'stop') await rig.restart();
+    await clock.advance(1000);
+    assert.equal([starts, uncertain, await stateOf('a'), await stateOf('b')], [['a!', 'b'], [], 'done', 'done']);
+  });
+}
+
+t('after a crash, an event whose eager task may have run is uncertain, and after a clean stop it is not', async () => {
+  const { rig, clock, starts, uncertain, stateOf } = await withEagerTasks(lasting(20));
+  await rig.publish(['a']);
+  await rig.restart();
+  await rig.publish(['2:a'], { type: 'cancel' });
+  await clock.advance(100);
+  assert.equal([starts, uncertain, await stateOf('a')], [['a!', 'a'], ['a'], 'cancelled?']);
+  await rig.pipelines.pause('p');
+  await rig.publish(['b']);
+  await rig.during(rig.pipelines.stop());
+  await rig.restart();
+  await rig.pipelines.resume('p');
+  await clock.advance(100);
+  assert.equal([starts.at(-1), uncertain], ['b!', ['a']]);
+});
+
+t('a task that ends its process does so as often if it is eager, and then fails', async () => {
+  const callsOf = async (eager: boolean): Promise<number> => {
+    const { rig, clock, starts, stateOf } = await withEagerTasks(() => rig.die());
+    await rig.publish(['a'], { data: { eager } });
+    for (let lives = 0; lives < 20 && rig.isDead; lives += 1) {
+      await rig.restart();
+      await clock.advance(10_000, () => rig.isDead);
+    }
+    assert.equal([starts[0], await stateOf('a')], [eager ? 'a!' : 'a', 'crashed?']);
+    return starts.length;
+  };
+  assert.is(await callsOf(true), await callsOf(false));
+});
+
+t('if its partition is assigned again, an eager task is aborted, and the next call is stored first', async () => {
+  const { rig, clock, starts, uncertain, stateOf } = await withEagerTasks(lasting(1000));
+  await rig.publish(['a']);
+  await rig.reassign();
+  await clock.advance(5000);
+  assert.equal([starts, uncertain, await stateOf('a')], [['a!', 'a'], ['a'], 'done']);
+});
+
+t('if its result is refused, an eager task is aborted, and does not run early again', async () => {
+  const aborted: string[] = [];
+  const run: Run = ({ signal, key, clock }) => clock.wait(1000, signal).catch(() => aborted.push(key));
+  const { rig, clock, starts, uncertain } = await withEagerTasks(run, {
+    config: { propagator: 'memory' },
+    settings: { stateMiB: 1 },
+  });
+  const state = 'x'.repeat(150_000);
+  await rig.publish(keys(8), { data: { more: { state, tasks: {} } } });
+  await rig.publish(['a'], { data: { more: { state } } });
+  await clock.advance(5000);
+  assert.equal([starts, aborted, uncertain], [['a!'], ['a'], ['a', 'a']]);
+  assert.match(rig.pipelines.deadLetters('p').at(-1)?.cause.message ?? '', /have reached stateMiB/);
+});
+
+t('a caller gets the result of an eager task only after its commit', async () => {
+  const { rig, clock, starts } = await withEagerTasks(lasting(5));
+  let reply: unknown;
+  const asking = rig.pipelines.request('in', { type: 'job', partitionkey: 'a' }, { timeoutMs: 60_000 });
+  void asking.then((value) => (reply = value));
+  await clock.advance(1);
+  rig.isDead = true;
+  await clock.advance(100);
+  assert.equal([starts, reply], [['a!'], undefined]);
+  rig.isDead = false;
+  assert.is(await rig.during(asking), 'done');
+});
+
+t.after.each(() => PathRig.closeAll());
+t.run();
