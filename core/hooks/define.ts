@@ -327,7 +327,7 @@ export function warnOfUnknownOptions(plugin: Plugin, definition: object, known: 
     apply(host) {
       for (const [name] of host.thread === 'main' ? unknown : [])
         host.log.warn(`the definition of ${plugin.name} has the unknown option ${name}: ${hintFor(name, known)}`);
-      plugin.apply(host);
+      return plugin.apply(host);
     },
   };
 }

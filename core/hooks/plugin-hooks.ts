@@ -4,20 +4,21 @@
  * A plugin sees `PluginHooks`, whose taps already carry its name. The runtime holds the `HookTable`. After `seal()`,
  * tapping throws: each tap makes tapable recompile the next call (0.4 ms), and hooks that change at run time are hard
  * to reason about. A reload unseals the table for the plugins that it adds, and drops them if it fails. A replacement
- * plugin receives events only after the old one is retired. Anything that a tap throws is wrapped in a `PluginError`
- * that names the plugin and the hook. No hook is on the commit path.
+ * plugin receives events only after the old one is retired. Anything that a tap throws or rejects with is wrapped in a
+ * `PluginError` that names the plugin and the hook. No hook is on the commit path.
  */
 
 import { AsyncSeriesHook, HookMap, SyncBailHook, SyncHook, SyncWaterfallHook } from 'tapable';
 import type { DeadLetter } from '../events/contracts.ts';
 import { type CloudEvent, parseEvent } from '../events/envelope/envelope.ts';
 import { PluginError } from '../kit/errors.ts';
+import { propertiesOf } from '../kit/properties.ts';
 import type { Operator } from './operator.ts';
 import type { Generator, Handler, HealthReport, Propagator, StepRecipe } from './steps.ts';
 
 /**
  * The hooks that a plugin can tap. Each one documents its kind, call order, whether it may mutate, and what happens if
- * it throws.
+ * it throws. A sync hook does not wait for a promise that its tap returns, and reports it if that is rejected.
  */
 export interface PluginHooks {
   /**
@@ -76,6 +77,11 @@ export interface PluginHooks {
   /** Called for each dead letter. Sync, in load order, read-only. Errors are reported. */
   readonly deadLettered: Tap<[DeadLetter], void>;
   /**
+   * Called when a key gets the label `problem`, or another cause in it: a job has failed, or a run is held. It is called after the
+   * commit, in the process that has the key, so a crash in between loses the call. Sync, in load order, read-only. Errors are reported.
+   */
+  readonly problem: Tap<[KeyProblem], void>;
+  /**
    * Wraps each call of `handle` and `onTimer` in a context, such as a tracing span, on any thread. Called when a
    * handler is created. Each plugin can add one context; the first plugin loaded is outermost. Errors are reported.
    */
@@ -101,8 +107,23 @@ export type EnterContext = <Result>(value: unknown, call: () => Result) => Resul
 
 /** The side of a hook that plugins see. */
 export interface Tap<Arguments extends readonly unknown[], Result> {
-  /** @throws Error if called after plugins have finished loading */
-  tap(fn: (...args: Arguments) => Result): void;
+  /**
+   * Write `tap(fn)`, or `tap(name, fn)` as in tapable. Errors name the plugin, so the name has no effect.
+   * @throws Error if called after plugins have finished loading
+   */
+  tap(
+    ...given:
+      | [fn: (...args: Arguments) => Result]
+      | [name: string | { readonly name: string }, fn: (...args: Arguments) => Result]
+  ): void;
+}
+
+/** What the hook `problem` receives. */
+export interface KeyProblem {
+  readonly pipeline: string;
+  readonly key: string;
+  /** The value of the label, which has at most 256 characters. */
+  readonly cause: string;
 }
 
 /** The hooks by which plugins provide steps of one kind, by name. */
@@ -148,6 +169,8 @@ interface PluginLife {
   /** Its `stop` taps. They never throw. */
   readonly stops: ((info: LifecycleInfo) => Promise<void>)[];
 }
+
+type Attach<Arguments extends readonly unknown[], Result> = (fn: (...args: Arguments) => Result) => void;
 
 interface StepName {
   readonly plugin: string;
@@ -213,6 +236,7 @@ export class HookTable {
   readonly handling = new SyncHook<[readonly CloudEvent[], BatchInfo]>(['events', 'info']);
   readonly handled = new SyncHook<[readonly CloudEvent[], BatchInfo]>(['events', 'info']);
   readonly deadLettered = new SyncHook<[DeadLetter]>(['letter']);
+  readonly problem = new SyncHook<[KeyProblem]>(['problem']);
   readonly #report: (error: PluginError) => void;
   readonly #deadline: Deadline;
   readonly #lives = new Map<string, PluginLife>();
@@ -277,6 +301,8 @@ export class HookTable {
     const stage = (name: LifecycleName, failure: 'fatal' | 'reported') => {
       return this.#lifecycleTap(plugin, life, { stage: name, failure });
     };
+    const observer = <Arguments extends readonly unknown[]>(hook: string, attach: Attach<Arguments, void>) =>
+      this.#observerTap(plugin, life, hook, attach);
     return {
       generator: this.#stepTaps(plugin, life, this.generator),
       propagator: this.#stepTaps(plugin, life, this.propagator),
@@ -289,26 +315,23 @@ export class HookTable {
       health: this.#tap(plugin, 'health', (fn) => {
         life.health = fn;
       }),
-      callContext: this.#tap(plugin, 'callContext', (fn) => {
+      callContext: this.#valueTap(plugin, 'callContext', (fn) => {
         life.callContext = fn;
       }),
-      generated: this.#tap(plugin, 'generated', (fn) =>
+      generated: this.#valueTap(plugin, 'generated', (fn) =>
         this.generated.tap(plugin, (events, info) =>
           this.#hears(plugin, life) ? attributed(plugin, 'generated', () => fn(events, info)) : events,
         ),
       ),
-      publishing: this.#tap(plugin, 'publishing', (fn) =>
+      publishing: this.#valueTap(plugin, 'publishing', (fn) =>
         this.publishing.tap(plugin, (event, topic) =>
           this.#hears(plugin, life) ? attributed(plugin, 'publishing', () => parseEvent(fn(event, topic))) : event,
         ),
       ),
-      handling: this.#batchTap(plugin, life, 'handling'),
-      handled: this.#batchTap(plugin, life, 'handled'),
-      deadLettered: this.#tap(plugin, 'deadLettered', (fn) =>
-        this.deadLettered.tap(plugin, (letter) => {
-          if (this.#hears(plugin, life)) this.#reported(plugin, 'deadLettered', () => fn(letter));
-        }),
-      ),
+      handling: observer('handling', (fn) => this.handling.tap(plugin, fn)),
+      handled: observer('handled', (fn) => this.handled.tap(plugin, fn)),
+      deadLettered: observer('deadLettered', (fn) => this.deadLettered.tap(plugin, fn)),
+      problem: observer('problem', (fn) => this.problem.tap(plugin, fn)),
     };
   }
 
@@ -335,6 +358,13 @@ export class HookTable {
     });
   }
 
+  /** Reports it if a result that nobody awaits is a promise that rejects: that would end the process. @returns whether it is one */
+  watchResult(plugin: string, hook: string, result: unknown): boolean {
+    if (typeof propertiesOf(result).then !== 'function') return false;
+    Promise.resolve(result).catch((cause: unknown) => this.#report(new PluginError(plugin, hook, cause)));
+    return true;
+  }
+
   #forget(plugin: string): void {
     this.#lives.delete(plugin);
     for (const table of [this.generator, this.propagator, this.operator, this.handler]) table.drop(plugin);
@@ -357,7 +387,7 @@ export class HookTable {
   #stepTaps<Step>(plugin: string, life: PluginLife, table: StepTable<Step>): StepTaps<Step> {
     return {
       for: (name) =>
-        this.#tap(plugin, `${table.kind} ${name}`, (fn) => {
+        this.#valueTap(plugin, `${table.kind} ${name}`, (fn) => {
           const claim = (): void => table.claim({ plugin, name });
           claim();
           life.claims.push(claim);
@@ -366,14 +396,32 @@ export class HookTable {
     };
   }
 
-  #batchTap(
+  /** For a hook that only watches. Its tap may be async. */
+  #observerTap<Arguments extends readonly unknown[]>(
     plugin: string,
     life: PluginLife,
-    hook: 'handling' | 'handled',
-  ): Tap<[readonly CloudEvent[], BatchInfo], void> {
+    hook: string,
+    attach: Attach<Arguments, void>,
+  ): Tap<Arguments, void> {
     return this.#tap(plugin, hook, (fn) =>
-      this[hook].tap(plugin, (events, info) => {
-        if (this.#hears(plugin, life)) this.#reported(plugin, hook, () => fn(events, info));
+      attach((...args) => {
+        if (this.#hears(plugin, life)) this.#reported(plugin, hook, () => this.watchResult(plugin, hook, fn(...args)));
+      }),
+    );
+  }
+
+  /** For a hook whose result is needed at once. */
+  #valueTap<Arguments extends readonly unknown[], Result>(
+    plugin: string,
+    hook: string,
+    attach: Attach<Arguments, Result>,
+  ): Tap<Arguments, Result> {
+    return this.#tap(plugin, hook, (fn) =>
+      attach((...args) => {
+        const result = fn(...args);
+        if (this.watchResult(plugin, hook, result))
+          throw new TypeError('its tap must return its result, not a promise');
+        return result;
       }),
     );
   }
@@ -404,10 +452,12 @@ export class HookTable {
   #tap<Arguments extends readonly unknown[], Result>(
     plugin: string,
     hook: string,
-    attach: (fn: (...args: Arguments) => Result) => void,
+    attach: Attach<Arguments, Result>,
   ): Tap<Arguments, Result> {
     return {
-      tap: (fn) => {
+      tap: (...given) => {
+        const fn = given.length === 1 ? given[0] : given[1];
+        if (typeof fn !== 'function') throw new TypeError(`plugin ${plugin} taps ${hook} without a function`);
         if (this.#sealed) {
           throw new Error(`plugin ${plugin} taps ${hook} after loading ended: tap inside apply(host), not later`);
         }

@@ -185,8 +185,12 @@ async function contentOf(path: string, { isAgain = false }: ConfigReadOptions): 
     const url = pathToFileURL(path).href;
     if (isAgain) delete createRequire(url).cache[realpathSync(path)];
     // Node.js imports each URL only once, so the time of the last change is added to it.
-    return (await importDefault(isAgain ? `${url}?changed=${statSync(path).mtimeMs}` : url)) ?? {};
+    const content = await importDefault(isAgain ? `${url}?changed=${statSync(path).mtimeMs}` : url);
+    if (content !== undefined) return content ?? {};
+    // All defaults would apply, among them another data directory.
+    throw fileError(path, { expected: 'a default export, as in export default defineConfig({ … })', found: 'none' });
   } catch (error) {
+    if (error instanceof ConfigError) throw error;
     // Node.js strips types itself from 22.18 on. Before that it takes the project's `tsx`.
     const isTooOld = hasCode(error, 'ERR_UNKNOWN_FILE_EXTENSION');
     if (isTooOld && extname(path) === '.ts') {

@@ -6,13 +6,14 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
+import type { StepKind } from '../../../core/hooks/plugin-hooks.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { replicasIn } from '../../ensemble/storage/data-directory.ts';
 import { hasHandlerFile, isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
 import { importCode, readCode } from '../../events/pipeline/base/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../config/load.ts';
-import { isOfApp, listedHandlers, listFolderOf } from './handler-list.ts';
+import { isOfApp, listedHandlers, listedPlugins, listFolderOf } from './handler-list.ts';
 
 const IDLE_MS = 10_000;
 /** Fewer wake-ups in an idle process. */
@@ -24,6 +25,23 @@ export interface AppHandler {
   readonly name: string;
   readonly topic: string;
   readonly use: string | Plugin;
+}
+
+/** What a program adds to its configuration. */
+export interface AppParts {
+  readonly handlers: readonly AppHandler[];
+  readonly plugins: readonly (readonly [plugin: Plugin, options?: unknown])[];
+}
+
+/** @param given  the option `plugins` @throws TypeError */
+export function readPlugins(given: unknown = []): AppParts['plugins'] {
+  if (!Array.isArray(given)) throw new TypeError('defineApp: expected a list as plugins');
+  return given.map((entry: unknown, index) => {
+    const [plugin, options]: readonly unknown[] = Array.isArray(entry) ? entry : [entry];
+    if (isPlugin(plugin)) return [plugin, options];
+    const expected = 'what definePlugin or defineGenerator returns (paths and packages belong in the rc file)';
+    throw new TypeError(`defineApp: plugins[${index}]: expected ${expected}, found ${typeof plugin}`);
+  });
 }
 
 /** A file is imported for its name and topic. @throws PluginError */
@@ -45,7 +63,7 @@ export async function readHandler(given: Plugin | string | URL, directory: strin
  * What is malformed stays as it is, for the usual checks.
  * @param plain  the configuration without the app
  */
-export function adjustFor(handlers: readonly AppHandler[], plain: LoadedConfig): Adjust {
+export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig): Adjust {
   const defaults = ensembleDefaults(plain);
   return (content) => {
     const { strict = true, propagator = 'log', ensemble = {}, pipelines = [], ...others } = propertiesOf(content);
@@ -59,6 +77,7 @@ export function adjustFor(handlers: readonly AppHandler[], plain: LoadedConfig):
       propagator,
       ensemble: { ...ensemble, ...missingIn(ensemble, defaults) },
       pipelines: all,
+      ...(plugins.length > 0 && { plugins: withPlugins(others.plugins ?? [], plugins) }),
     };
   };
 }
@@ -99,6 +118,18 @@ export function withHandlers(entries: readonly unknown[], handlers: readonly App
   return all;
 }
 
+/** An entry with a plugin's name gives it its place in the order, and its options. A stored configuration has such entries too. */
+function withPlugins(entries: unknown, plugins: AppParts['plugins']): unknown {
+  if (!Array.isArray(entries)) return entries;
+  const all: unknown[] = [...entries];
+  for (const [plugin, own] of plugins) {
+    const at = entries.findIndex((entry) => [entry].flat()[0] === plugin.name);
+    const [, options = own]: readonly unknown[] = Array.isArray(entries[at]) ? entries[at] : [];
+    all[at < 0 ? all.length : at] = options === undefined ? plugin : [plugin, options];
+  }
+  return all;
+}
+
 function withIdleThreads(entry: unknown): unknown {
   const pipeline = propertiesOf(entry);
   const handler = propertiesOf(typeof pipeline.handler === 'string' ? { use: pipeline.handler } : pipeline.handler);
@@ -124,11 +155,14 @@ export async function commandOptions(file: LoadOptions['file']): Promise<Command
       topic,
       use: file ?? standIn(name, handlerFile),
     }));
-    return { ...options, adjust: adjustFor(handlers, loaded) };
+    const plugins = listedPlugins(folder).map(
+      (name) => [standIn(name, null, ['generator', 'operator', 'handler'])] as const,
+    );
+    return { ...options, adjust: adjustFor({ handlers, plugins }, loaded) };
   }
   const handlers = handlersNamedIn(content);
   const assumed = handlers.map(({ name }) => name);
-  return assumed.length === 0 ? options : { ...options, assumed, adjust: adjustFor(handlers, loaded) };
+  return assumed.length === 0 ? options : { ...options, assumed, adjust: adjustFor({ handlers, plugins: [] }, loaded) };
 }
 
 /** The entries that have settings or a schedule, and no handler. Only an app can complete one that has no topic either. */
@@ -142,14 +176,16 @@ function handlersNamedIn(content: unknown): readonly AppHandler[] {
   });
 }
 
-/** For a handler that only the program has. It accepts all options, and commands never create it. */
-function standIn(name: string, handlerFile: string | null): Plugin {
+/** For a handler or a plugin that only the program has. It accepts all options, and commands never create it. */
+function standIn(name: string, handlerFile: string | null, kinds: readonly StepKind[] = ['handler']): Plugin {
   const options = {
     '~standard': { version: 1, vendor: 'threadkeeper', validate: (value: unknown) => ({ value }) },
   } as const;
   const create = (): never => {
-    throw new Error(`handler ${name} runs only in its app`);
+    throw new Error(`${name} runs only in its app`);
   };
-  const apply: Plugin['apply'] = ({ hooks }) => hooks.handler.for(name).tap(() => ({ options, create }));
+  const apply: Plugin['apply'] = ({ hooks }) => {
+    for (const kind of kinds) hooks[kind].for(name).tap(() => ({ options, create }));
+  };
   return handlerFile === null ? { name, apply } : { name, apply, handlerFile };
 }

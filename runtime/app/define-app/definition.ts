@@ -1,16 +1,23 @@
 /** One evaluation of `defineApp`, and the apps of this thread, which outlive the modules that define them. */
 
-import type { Plugin } from '../../../core/hooks/define.ts';
+import type { ConfiguredPlugin, Plugin } from '../../../core/hooks/define.ts';
 import type { JoinOptions } from '../join/succession.ts';
 import type { ConnectRuntimeOptions, RemoteRuntime } from '../remote/remote-runtime.ts';
 
-/** The options of `defineApp`: those of `joinRuntime`, and the handlers. */
+type AppPlugin = Plugin | ConfiguredPlugin;
+
+/** The options of `defineApp`: those of `joinRuntime`, the handlers and the plugins. */
 export interface AppOptions extends JoinOptions {
   /**
-   * Handlers and workflows, which run on the main thread, or their files by path or URL, which run on worker threads. Each becomes a
-   * pipeline with its name, on its topic or else on a topic of its name. Default: only the pipelines of the rc file.
+   * Handlers, jobs and workflows, or their files by path or URL. A file runs on worker threads, and so does a definition with `file`. Each
+   * becomes a pipeline with its name, on its topic or else on a topic of its name. Default: only the pipelines of the rc file.
    */
   readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+  /**
+   * Plugins with hooks or steps, as objects. They are loaded after those of the rc file, whose pipelines can use their steps by name. To
+   * give one options, write `[plugin, options]`, or list `["its name", options]` in the rc file's `plugins`.
+   */
+  readonly plugins?: readonly (AppPlugin | readonly [plugin: AppPlugin, options: unknown])[] | undefined;
   /**
    * Makes this process a client of a worker: it runs no handlers, reads no configuration and has no data. `url` and `password` are
    * those of the worker's `ensemble.ui`. With an undefined or empty `url`, it is an ordinary app.

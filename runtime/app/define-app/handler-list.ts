@@ -5,12 +5,13 @@
 
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { list, object, optional, text } from '../../../core/kit/fields.ts';
+import { type Field, list, object, optional, text } from '../../../core/kit/fields.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
 import { JOIN_FOLDER } from '../join/join-folder.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
+const PLUGINS_FILE = join(JOIN_FOLDER, 'plugins.json');
 const LIST = list(object({ name: text(), topic: text(), file: optional(text()), handlerFile: optional(text()) }));
 
 /** With `connect`, only `storeDir` needs to be writable. */
@@ -22,6 +23,7 @@ export function listFolderOf({ connect, storeDir, dataDir }: EnsembleConfig): st
 export function listHandlers(
   ensemble: EnsembleConfig,
   handlers: readonly { name: string; topic: string; use: unknown }[],
+  plugins: readonly string[],
 ): void {
   const listed = handlers.map(({ name, topic, use }) => ({
     name,
@@ -31,6 +33,7 @@ export function listHandlers(
   }));
   const folder = listFolderOf(ensemble);
   if (ensemble.connect !== null) mkdirSync(join(folder, JOIN_FOLDER), { recursive: true, mode: 0o700 });
+  writeFileSync(join(folder, PLUGINS_FILE), JSON.stringify(plugins));
   writeFileSync(join(folder, LIST_FILE), JSON.stringify(listed));
 }
 
@@ -45,9 +48,18 @@ export function unlistHandlers(dataDir: string): void {
 }
 
 export function listedHandlers(dataDir: string) {
-  const path = join(dataDir, LIST_FILE);
+  return readList(join(dataDir, LIST_FILE), LIST);
+}
+
+/** The names of the plugins that the app has passed as objects. Earlier releases wrote no such list. */
+export function listedPlugins(dataDir: string): readonly string[] {
+  const path = join(dataDir, PLUGINS_FILE);
+  return existsSync(path) ? readList(path, list(text())) : [];
+}
+
+function readList<Item>(path: string, field: Field<readonly Item[]>): readonly Item[] {
   try {
-    return LIST.read(JSON.parse(readFileSync(path, 'utf8')), [], []) ?? [];
+    return field.read(JSON.parse(readFileSync(path, 'utf8')), [], []) ?? [];
   } catch (cause) {
     throw new Error(`cannot read ${path}: start the app, which writes it again`, { cause });
   }

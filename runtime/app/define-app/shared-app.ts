@@ -30,7 +30,7 @@ import { untilLoaded } from '../processes/until-loaded.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
-import { type AppHandler, adjustFor, readHandler } from './app-config.ts';
+import { type AppParts, adjustFor, readHandler, readPlugins } from './app-config.ts';
 import { type AppHost, type AppStartOptions, apps, type Definition } from './definition.ts';
 import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
@@ -51,9 +51,8 @@ const START_WAIT_MS = 10_000;
  */
 const LINGER_MS = { short: 1000, long: 5000 };
 
-interface LoadedApp extends Start {
+interface LoadedApp extends Start, AppParts {
   readonly definition: Definition;
-  readonly handlers: readonly AppHandler[];
 }
 
 interface Place {
@@ -347,9 +346,10 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
     tellCommands(app);
     return options.onReady?.(ready);
   };
-  const adjust = adjustFor(handlers, plain);
+  const plugins = readPlugins(options.plugins);
+  const adjust = adjustFor({ handlers, plugins }, plain);
   const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
-  const app = { ...start, definition, handlers };
+  const app = { ...start, definition, handlers, plugins };
   return app;
 }
 
@@ -358,12 +358,18 @@ function tellCommands(app: LoadedApp): void {
   const {
     loaded,
     handlers,
+    plugins,
     start: { log = createLog('runtime') },
   } = app;
   const { ensemble } = loaded.config;
   if (!hasPipelines(app) && isOfApp(listFolderOf(ensemble))) return;
   try {
-    if (!ensemble.inMemory) listHandlers(ensemble, handlers);
+    if (!ensemble.inMemory)
+      listHandlers(
+        ensemble,
+        handlers,
+        plugins.map(([{ name }]) => name),
+      );
   } catch (error) {
     log('warn', `config lint and events forget will not know the app's handlers: ${messageOf(error)}`);
   }

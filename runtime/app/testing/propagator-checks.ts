@@ -2,7 +2,7 @@
  * Contract tests for propagators, for any test runner. They check what pipelines rely on, and the built-in propagators
  * must pass them too. Each check starts its own in-memory runtime and uses its own topic.
  *
- * Optional methods (`prepare`, `progress`, `offsetsOf`, `scan`) are checked if they are present.
+ * Optional methods (`prepare`, `progress`, `offsetsOf`, `scan`) are checked if they are present. The last check names the others.
  */
 
 import assert from 'node:assert/strict';
@@ -13,7 +13,9 @@ import { FencedError } from '../../../core/events/results/failure.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { Propagator, StepContext, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import { checkOptions } from '../../events/pipeline/base/plugins/check-options.ts';
+import { completePropagator } from '../../events/pipeline/base/plugins/complete-propagator.ts';
 import { PluginLoader } from '../../events/pipeline/base/plugins/plugin-loader.ts';
+import { missingFeatures } from '../../events/pipeline/base/plugins/propagator-features.ts';
 import { clientZnodes } from '../../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { commitOnce } from '../../events/shared/znodes.ts';
@@ -36,7 +38,8 @@ export interface CheckedPropagator {
 }
 
 /**
- * Returns the contract tests for a propagator.
+ * Returns the contract tests for a propagator. A test of an optional method passes if the method is absent, so the last one prints
+ * which features the propagator lacks, and which methods they need.
  *
  * @example
  * const [first] = propagatorChecks({ use: 'memory', options: { partitions: 2 } });
@@ -44,7 +47,16 @@ export interface CheckedPropagator {
  * await first?.run();
  */
 export function propagatorChecks(propagator: CheckedPropagator): readonly PropagatorCheck[] {
-  return Object.entries(CHECKS).map(([name, check]) => ({ name, run: () => withBench(propagator, check) }));
+  const checks = { ...CHECKS, 'prints the features that it lacks': printMissingFeatures };
+  return Object.entries(checks).map(([name, check]) => ({ name, run: () => withBench(propagator, check) }));
+}
+
+async function printMissingFeatures({ open }: Bench): Promise<void> {
+  const propagator = completePropagator(await open());
+  const subscription = propagator.subscribe('checks', 'start');
+  const missing = missingFeatures({ propagator, subscription });
+  await subscription.close();
+  if (missing.length > 0) console.log(['The propagator lacks these features:', ...missing].join('\n- '));
 }
 
 const NEVER = new AbortController().signal;

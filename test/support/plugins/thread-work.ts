@@ -2,8 +2,7 @@
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { threadId } from 'node:worker_threads';
-import { propertiesOf } from '../../../core/kit/properties.ts';
-import { defineJob, defineWorkflow } from '../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow } from 'threadkeeper/workflow';
 
 const place = { file: import.meta.url, threads: 2 };
 
@@ -12,9 +11,9 @@ export function blockFor(ms: number): void {
 }
 
 function work(data: unknown): number {
-  const { block, ms } = propertiesOf(data);
-  if (typeof ms === 'number') blockFor(ms);
-  if (typeof block !== 'string') return threadId;
+  const { block, ms } = (data ?? {}) as { readonly block?: string; readonly ms?: number };
+  if (ms !== undefined) blockFor(ms);
+  if (block === undefined) return threadId;
   writeFileSync(block, '');
   while (existsSync(block)) blockFor(10);
   return threadId;

@@ -11,7 +11,7 @@
  *                                    └─▶ rollBackReload   stops the new ones and restores the others
  */
 
-import { createRequire } from 'node:module';
+import { createRequire, isBuiltin } from 'node:module';
 import { isAbsolute, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { ConfiguredPlugin, Plugin } from '../../../../../core/hooks/define.ts';
@@ -82,12 +82,15 @@ export class PluginLoader {
   }
 
   /**
-   * Loads the plugin of a step, from a path or a built-in, unless a loaded plugin defines the step already.
+   * Loads the plugin of a step, from a path, a built-in or a package, unless a loaded plugin defines the step already.
    * @returns the step's name in the hooks; null if no plugin defines it
    * @throws PluginError when the module cannot be loaded
    */
   async loadStep<Step>(table: StepTable<Step>, use: string | Plugin): Promise<string | null> {
-    if (typeof use === 'string' && !isPath(use)) return await this.#loadNamedStep(table, use);
+    if (typeof use === 'string' && !isPath(use)) {
+      const named = await this.#loadNamedStep(table, use);
+      if (named !== null || !this.#isInstalled(use)) return named;
+    }
     const place =
       typeof use === 'string' ? { url: this.#urlOf(use), options: undefined } : inlineSource(use, undefined);
     const known = this.#nameOf(place, table.kind);
@@ -163,7 +166,7 @@ export class PluginLoader {
     this.#plugins.set(name, { specifier, source, version, startOn: plugin.startOn });
     const { thread, log } = this.#options;
     try {
-      plugin.apply({ hooks: this.hooks.tapsFor(plugin.name), thread, log });
+      this.hooks.watchResult(name, 'apply', plugin.apply({ hooks: this.hooks.tapsFor(name), thread, log }));
     } catch (cause) {
       throw new PluginError(plugin.name, 'apply', cause);
     }
@@ -210,6 +213,15 @@ export class PluginLoader {
   #setAside(plugin: string): void {
     this.hooks.setAside(plugin);
     this.#plugins.delete(plugin);
+  }
+
+  /** Whether the name is that of a package. Otherwise it is probably a misspelled built-in. */
+  #isInstalled(name: string): boolean {
+    try {
+      return !isBuiltin(name) && this.#urlOf(name).startsWith('file:');
+    } catch {
+      return false;
+    }
   }
 
   #urlOf(specifier: string): string {

@@ -31,6 +31,7 @@ import type { Seams } from '../../../shared/seams.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
+import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { NO_EMISSION, type TopicEvent, type Topics } from '../../base/topics/topics.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
@@ -363,7 +364,7 @@ export class Committer implements Commits, HeldCommits {
     if (records.some((one) => one.type === 'note' && one.expiresMs === NEVER)) return true;
     if (this.#areNotesInMemory) return false;
     try {
-      if (store.kind === 'none') throw new Error('its propagator lacks prepare, scan or progress');
+      if (store.kind === 'none') throw new Error(whyNoStore(this.#options.intake));
       await store.topic.own.create();
       return true;
     } catch (error) {

@@ -13,6 +13,7 @@ import { packed } from '../../../../../core/events/state/packs.ts';
 import { AS_DELAYED, type StoreRecord, type WaitingRecord } from '../../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import type { Encoded } from '../../base/state/pipeline-store.ts';
 import type { Intake, PartitionView, StoreView } from '../intake/intake.ts';
 
@@ -50,7 +51,7 @@ export class IndexMoves {
   constructor(options: IndexMovesOptions) {
     this.#options = options;
     const isMissing = options.intake.store.kind === 'none';
-    this.problem = isMissing ? 'its propagator cannot store them, because it lacks prepare, scan or progress' : null;
+    this.problem = isMissing ? `its propagator cannot store them: ${whyNoStore(options.intake)}` : null;
   }
 
   /** Milliseconds until it has something to write; null if it has nothing. Opens the topic when it is first needed. */

@@ -112,7 +112,7 @@ export class TaskRequests {
     const pipeline = peers.replierOf(topic, unsent.pipeline);
     if (task.timeoutMs === undefined && !topics.named(topic).canPrepare)
       throw new RangeError(
-        `topic ${topic} can lose the event, so the task needs a timeoutMs. Or use the propagator log`,
+        `topic ${topic} can lose the event, because its propagator has no prepare. So the task needs a timeoutMs. Or use the propagator log`,
       );
     const replyId = taskReplyId({ caller, taskId: task.id });
     const { repeat } = unsent;

@@ -15,6 +15,7 @@ import { keyNoteRange, NEVER, type StoreRecord } from '../../../../../core/event
 import type { Seams } from '../../../shared/seams.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import type { Encoded } from '../../base/state/pipeline-store.ts';
 import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
@@ -57,7 +58,7 @@ export class StateSetter {
   /** Resolves once the event is in the index. */
   async send(event: CloudEvent): Promise<void> {
     const { store, topic, settings } = this.#options.intake;
-    if (store.kind === 'none') throw new RangeError(`the propagator of topic ${topic.name} cannot store state`);
+    if (store.kind === 'none') throw new RangeError(`state cannot be stored: ${whyNoStore(this.#options.intake)}`);
     this.#opening ??= this.#open().finally(() => (this.#opening = null));
     await this.#opening;
     const key = keyOf(event) ?? '';

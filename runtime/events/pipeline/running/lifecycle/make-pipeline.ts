@@ -30,6 +30,7 @@ import type { StepName } from '../../base/handler/outcome.ts';
 import { HandlerWatches } from '../../base/handler/watches.ts';
 import type { MemoryWatch } from '../../base/memory/memory-watch.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
+import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import { KeyStates } from '../../base/state/key-states.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 import { PipelineStore } from '../../base/state/pipeline-store.ts';
@@ -369,7 +370,7 @@ async function makeSink(
   const { plugin, hook } = stepOf(checked);
   const hasState = checked.handler?.hasState === true;
   if (hasState) {
-    await requireStore(store).catch((cause: unknown) => {
+    await requireStore(intake).catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
     });
   }
@@ -411,11 +412,10 @@ async function makeSink(
 }
 
 /** @throws PluginError if its topic does not allow its limits */
-export function checkLimits(checked: CheckedPipeline, { store }: Intake, { seams }: PipelineServices): void {
+export function checkLimits(checked: CheckedPipeline, intake: Intake, { seams }: PipelineServices): void {
   const { plugin, hook } = stepOf(checked);
-  if (checked.handler !== null && isFair(checked.config.handling) && store.kind === 'none') {
-    const why =
-      'limits.perTenant and priorities need an index of waiting events, and so a propagator with prepare, scan and progress, such as log';
+  if (checked.handler !== null && isFair(checked.config.handling) && intake.store.kind === 'none') {
+    const why = `limits.perTenant and priorities need an index of waiting events, and so a propagator such as log: ${whyNoStore(intake)}`;
     throw new PluginError(plugin, hook, new Error(why));
   }
   const warning = checked.handler && perKeyWarning(checked.handler);
@@ -495,9 +495,9 @@ function makeStore(
 }
 
 /** Rejects state on a topic that cannot store it. */
-async function requireStore({ kind, topic }: PipelineStore): Promise<void> {
-  if (kind === 'none')
-    throw new Error('it has state, which needs a propagator with prepare, scan and progress, such as log');
+async function requireStore(intake: Intake): Promise<void> {
+  const { kind, topic } = intake.store;
+  if (kind === 'none') throw new Error(`it has state, which needs a propagator such as log: ${whyNoStore(intake)}`);
   if (kind === 'durable') await topic.own.open();
 }
 

@@ -53,6 +53,7 @@ import { Cancels } from '../../key-features/cancels.ts';
 import { eraseInSink } from '../../key-features/erase-in-sink.ts';
 import { ErasedUnread } from '../../key-features/erased-unread.ts';
 import { KeyEntries } from '../../key-features/key-entries.ts';
+import { problemLabels } from '../../key-features/problem-labels.ts';
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { StoredReplies } from '../../key-features/task-requests/stored-replies.ts';
 import { TaskRequests } from '../../key-features/task-requests/task-requests.ts';
@@ -196,6 +197,7 @@ export class Sink implements IntakeReader {
     const address = (commit: Commit): void => this.requests?.address(commit);
     const parts = [
       ...(this.tasks === null ? [] : [options.limiters.taskCheck, WITHDRAWALS]),
+      problemLabels(pipeline, store, options.hooks.problem),
       keyRecords(store),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),

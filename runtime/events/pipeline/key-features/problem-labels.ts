@@ -1,0 +1,35 @@
+/** Calls the hook `problem` once a commit has given a key that label, or another cause in it. */
+
+import { PROBLEM_LABEL } from '../../../../core/events/labels/labels.ts';
+import { labelsTextOf } from '../../../../core/events/state/key-record.ts';
+import type { HookTable, KeyProblem } from '../../../../core/hooks/plugin-hooks.ts';
+import type { PipelineStore } from '../base/state/pipeline-store.ts';
+import { addressOf, type Commit, type CommitPart, recordOf } from '../event-path/commit/commit.ts';
+
+/** It compares a result with the key's latest record, so it has to come before `keyRecords`, which replaces that. */
+export function problemLabels(
+  pipeline: string,
+  { keys, mirror }: Pick<PipelineStore, 'keys' | 'mirror'>,
+  hook: HookTable['problem'],
+): CommitPart {
+  const problems = new WeakMap<Commit, KeyProblem>();
+  return {
+    countOf: () => 0,
+    addRecords: () => {},
+    onAdded(commit) {
+      const cause = hook.isUsed() ? causeIn(recordOf(commit)) : undefined;
+      if (cause === undefined) return;
+      const { key } = addressOf(commit.events);
+      if (cause !== causeIn(mirror.attempt(() => keys.latest(key)))) problems.set(commit, { pipeline, key, cause });
+    },
+    onCommitted(commit) {
+      const problem = problems.get(commit);
+      // Not within the commit, because a tap may call the runtime.
+      if (problem !== undefined) queueMicrotask(() => hook.call(problem));
+    },
+  };
+}
+
+function causeIn(record: string | null = null): string | undefined {
+  return JSON.parse(labelsTextOf(record) || '{}')[PROBLEM_LABEL];
+}
