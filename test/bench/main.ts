@@ -7,6 +7,7 @@ import { entriesBench } from './entries-bench.ts';
 import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
+import { hashingBench } from './hashing-bench.ts';
 import { jobsBench } from './jobs-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
 import { keysBench } from './keys-bench.ts';
@@ -32,6 +33,7 @@ const BENCHES = {
   profile: profileBench,
   handlers: handlersBench,
   jobs: jobsBench,
+  hashing: hashingBench,
   keys: keysBench,
   commits: commitsBench,
   timeline: timelineBench,

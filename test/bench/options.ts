@@ -46,6 +46,7 @@ export const HELP = `npm run bench -- <name> [options]
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
   jobs        five loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
               --only flowing, paused, single, awaited or waiting, or several, separated by |
+  hashing     a job that only computes, on 0, 1 and 2 worker threads: jobs per second, and how long the host's requests wait meanwhile
   commits     syncs, messages between threads and time for each request and step, beside OpenWorkflow (installed into --dir on demand)
   entries     a key with 10,000 entries, and labels among 1,000,000 keys (--quick: 300 and 20,000)
   steps       the time and bytes of a step, in workflows of 100 and 10,000 steps (--quick: a hundredth)

@@ -39,7 +39,9 @@ function blocksOf({ text }: Page, language: RegExp): readonly Block[] {
 for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
   // Modules, tests and programs with an rc file are files of a project: see below, and install/shop.test.ts.
-  const saved = ['README.md', 'docs/getting-started.md'].includes(path) ? [...page.files.values()] : [];
+  const saved = ['README.md', 'docs/getting-started.md', 'docs/threads.md'].includes(path)
+    ? [...page.files.values()]
+    : [];
   const own = programs.filter(
     ({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code),
   );
@@ -89,6 +91,15 @@ t('README.md: its handler, job and workflow print what its comments say', async 
     assert.equal(lines(), ['ada left tea and cups', 'mailed bob', 'shipped a parcel of cake'], program.stderr);
   } finally {
     await program.kill9();
+    project.remove();
+  }
+});
+
+t('docs/threads.md: its program prints the hash', async () => {
+  const project = makePageProject(readPage('docs/threads.md'));
+  try {
+    assert.match((await run(process.execPath, ['main.mjs'], { cwd: project.path })).stdout, /^[\da-f]{8}$/m);
+  } finally {
     project.remove();
   }
 });
