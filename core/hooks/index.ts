@@ -22,7 +22,7 @@ export type {
   ZnodeEffect,
 } from '../events/contracts.ts';
 export type { EntriesOptions, Entry, EntrySettings } from '../events/entries/entries.ts';
-export type { StateView, ViewedKey, ViewedTask } from '../events/entries/state-view.ts';
+export type { CurrentKey, Reading, StateView, ViewedKey, ViewedTask } from '../events/entries/state-view.ts';
 export type { RawRecord, RecordHeader, RecordLocation } from '../events/envelope/carried-record.ts';
 export { emitIdOf } from '../events/envelope/emit-id.ts';
 export {
@@ -73,7 +73,7 @@ export {
   type RequestOptions,
 } from '../events/results/reply.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
-export type { StreamChunk, StreamEnd } from '../events/streams/stream-reader.ts';
+export type { StreamChunk, StreamEnd, StreamHold } from '../events/streams/stream-reader.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError, hasCode, isError, messageOf } from '../kit/errors.ts';
 export { EvictingBudget } from '../kit/evicting-budget.ts';

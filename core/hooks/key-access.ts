@@ -3,6 +3,7 @@
 import type { EntriesOptions, Entry, EntrySettings } from '../events/entries/entries.ts';
 import type { StateView } from '../events/entries/state-view.ts';
 import type { LabelSettings, Labels } from '../events/labels/labels.ts';
+import type { TaskStage } from '../events/tasks/task-record.ts';
 
 /** What a handler's keys have beside state and timers. */
 export interface KeyDeclarations<HasEntries extends boolean = boolean, HasLabels extends boolean = boolean> {
@@ -30,8 +31,7 @@ export interface KeyAccess {
   readonly labels: Labels;
 }
 
-/** `waiting`: it has never begun. `begun`: it may have run, and waits to run again. `running`: until `onTask` has its outcome. */
-export type TaskStage = 'waiting' | 'begun' | 'running';
+export type { TaskStage };
 
 /** What each call of a handler with tasks gets too. */
 export interface TaskAccess {

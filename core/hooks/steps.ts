@@ -263,6 +263,11 @@ export interface Propagator {
    */
   scanFrom?(start: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null>;
   /**
+   * Reads one partition from an offset to its present end, without a group. If absent, reads of a job or a run miss the events that
+   * its pipeline has not pulled yet.
+   */
+  scanPartition?(partition: number, from: number, signal: AbortSignal): AsyncIterable<ScannedEvents>;
+  /**
    * Like `scan`, but resumable. For topics that several processes share. If absent, replies and `stateOf$` reach only
    * the process that ran the handler.
    */

@@ -22,9 +22,11 @@ import {
   WEEK_MS,
 } from '../runs/definition.ts';
 import { faultInOptions } from '../runs/options.ts';
+import { readsOf } from '../runs/reader.ts';
 import type { JobDefinition } from './attempt.ts';
 import { JobHandler } from './handler.ts';
 import { IF_OPEN } from './phases.ts';
+import { readerOf } from './reader.ts';
 import type { KeepTimes } from './record.ts';
 import type { Rules } from './turn.ts';
 import { viewOf } from './view.ts';
@@ -106,7 +108,7 @@ export function defineJob<
     priorities: true,
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
-    view: viewOf(rules),
+    view: { ...viewOf(rules), ...readsOf(readerOf(rules)) },
     create: (options: Options, context: HandlerContext) => new JobHandler(withOptions(options), context),
   };
   const known = [...COMMON_OPTIONS, 'timeoutMs', 'ifOpen'];

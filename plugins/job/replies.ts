@@ -20,8 +20,9 @@ const ASKED_MAX = 100;
 export function outcomeOfJob(job: Job): RunOutcome {
   const { phase: status, number: run, error, result } = job;
   if (!isEnd(status)) return { status: 'open', run };
-  if (status === 'done') return { status, run, value: result?.value, ...(result?.entry && { entry: result.entry }) };
-  return { status, run, error, failure: status === 'failed' ? failureOfJob(job) : undefined };
+  const ended = { status, run, attempt: job.run?.attempts };
+  if (status === 'done') return { ...ended, value: result?.value, ...(result?.entry && { entry: result.entry }) };
+  return { ...ended, error, ...(status === 'failed' && { failure: failureOfJob(job), stack: job.run?.stack }) };
 }
 
 /** @param wanted  a job's number. Default: that of the key's latest start. @returns undefined for a job that was replaced */

@@ -19,6 +19,7 @@ import {
   Partitioner,
   type PartitionOffsets,
   type Propagator,
+  type ScannedEvents,
   SerialQueue,
   type StepContext,
   type Subscription,
@@ -83,6 +84,14 @@ class MemoryTopic implements Propagator {
 
   partitionCount(): number {
     return this.#nextOffsets.length;
+  }
+
+  /** It has only the events that a group has not pulled. */
+  async *scanPartition(partition: number, from: number): AsyncGenerator<ScannedEvents> {
+    const end = this.#nextOffsets[partition] ?? 0;
+    const queues = Array.from(this.#groups.values(), (group) => group.queuedIn(partition));
+    const longest = queues.reduce((one, other) => (other.length > one.length ? other : one), []);
+    if (from < end) yield { events: longest.filter(({ offset }) => offset >= from), next: end, end };
   }
 
   subscribe(group: string): Subscription {
@@ -188,6 +197,10 @@ class MemorySubscription implements Subscription {
 
   get heldBytes(): number {
     return this.#backlog.bytes;
+  }
+
+  queuedIn(partition: number): readonly Delivery[] {
+    return this.#queue.filter((delivery) => delivery.partition === partition);
   }
 
   offer(deliveries: readonly Delivery[]): void {

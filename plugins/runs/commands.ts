@@ -19,14 +19,17 @@ export interface Conditions {
   readonly ends?: Readonly<Record<string, number>> | undefined;
 }
 
-/** The reply to a request for a result. */
+/** How a run has ended, or that it has not. */
 export interface RunOutcome {
   /** `open`: ask again. `missing`: the key has no run. */
   readonly status: 'open' | 'missing' | 'done' | 'failed' | 'cancelled';
   readonly run: number;
   readonly error?: string | undefined;
-  /** What has failed the run. */
-  readonly failure?: ErrorRecord | undefined;
+  /** For a failed run: what was thrown. `step` is set for a `StepError`. */
+  readonly failure?: (ErrorRecord & { readonly step?: string | undefined }) | undefined;
+  readonly stack?: string | undefined;
+  /** For a job: the number of its last attempt. */
+  readonly attempt?: number | undefined;
   readonly value?: unknown;
   /** The outcome is too large for a reply, and is in this entry. */
   readonly entry?: string | undefined;

@@ -4,6 +4,7 @@ import type { RunOutcome } from './commands.ts';
 
 export const OUTCOME_KEEP_MS = 300_000;
 const OUTCOMES_MAX = 100;
+export const OUTCOME_PREFIX = 'outcome/';
 
 /** The runs whose outcomes a key has, the oldest first. */
 export type KeptOutcomes = readonly (readonly [run: number, untilMs: number])[];
@@ -15,7 +16,7 @@ interface OutcomeChanges {
 }
 
 export function outcomeEntry(run: number): string {
-  return `outcome/${run}`;
+  return `${OUTCOME_PREFIX}${run}`;
 }
 
 export function keepOutcome(before: KeptOutcomes | undefined, outcome: RunOutcome, nowMs: number): OutcomeChanges {

@@ -71,12 +71,41 @@ export interface EarlyEvent {
   readonly event: CloudEvent;
 }
 
+/**
+ * What a run is doing. `waiting`: for a slot. `delayed`: for its start or its next attempt. `suspended`: for an event, a sleep or a
+ * child. `held`: for a retry or a cancel.
+ */
+export type RunPhase = (typeof PHASES)[number];
+
+export const PHASES = ['waiting', 'delayed', 'running', 'suspended', 'held', 'done', 'failed', 'cancelled'] as const;
+
+/** What `changes$` emits: an attempt has failed, or a run is held or has ended. */
+export interface RunChange {
+  readonly key: string;
+  /** After the change. */
+  readonly phase: RunPhase;
+  /** The number of the attempt that has ended, from 1. Absent if the run has made none. */
+  readonly attempt?: number | undefined;
+  /** Why the attempt or the run has failed, or why the run is held or cancelled. */
+  readonly error?: string | undefined;
+}
+
+/** What `counts` returns. The first three count work, as `status` does: a run that only waits for an event is in none. */
+export type RunCounts = Readonly<
+  Record<'waiting' | 'delayed' | 'running' | 'held' | 'done' | 'failed' | 'cancelled', number>
+> & {
+  /** Set if the first three lack the work of so many partitions, as while another process does not respond. */
+  readonly uncountedPartitions?: number;
+};
+
 /** The state of a workflow's key, as `stateOf` returns it. */
 export interface WorkflowRun<Result = unknown> {
   /** The workflow's name. */
   readonly workflow: string;
   /** A run that is being undone is still `running`. `held`: it waits for a retry or a cancel. `not-started`: the key only has early events. */
   status: 'not-started' | 'running' | 'held' | 'done' | 'failed' | 'cancelled';
+  /** The handle's `get`, `get$` and `list` have it, and `stateOf` does not. A worker of an older release leaves it out. */
+  phase?: RunPhase | undefined;
   /** The workflow's `version` when the run began. */
   version?: number | undefined;
   /** It comes from `defineJob`. */

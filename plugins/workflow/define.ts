@@ -20,9 +20,11 @@ import {
   schemasOf,
   WEEK_MS,
 } from '../runs/definition.ts';
+import { readsOf } from '../runs/reader.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
 import type { FullContext, RunContext, WorkflowContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
+import { readerOf } from './reader.ts';
 import type { Workflow } from './replay.ts';
 import { RUN_VIEW } from './view.ts';
 
@@ -93,7 +95,7 @@ export function defineWorkflow<
   const plugin = runPluginOf(definition, {
     concurrency: 100,
     state: RUN_SCHEMA,
-    view: RUN_VIEW,
+    view: { ...RUN_VIEW, ...readsOf(readerOf({ name, startOn, cancelOn, version, restart })) },
     create: (given, context) => new WorkflowHandler(workflow(given), context),
   });
   return warnOfUnknownOptions(plugin, definition, [...COMMON_OPTIONS, 'version', 'cancelOn', 'restart']);

@@ -3,7 +3,26 @@
 export { defineJob, type JobContext, type JobOptions, type JobSettings } from '../job/define.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 export type { RunPlugin, RunSettings, StartData, StartEvent } from '../runs/definition.ts';
-export type { Attempts, EarlyEvent, ErrorRecord, StepRecord, UndoRecord, WorkflowRun } from '../runs/run-state.ts';
+export type { ResultOptions, RunsRuntime } from '../runs/run-queries.ts';
+export type {
+  Attempts,
+  EarlyEvent,
+  ErrorRecord,
+  RunChange,
+  RunCounts,
+  RunPhase,
+  StepRecord,
+  UndoRecord,
+  WorkflowRun,
+} from '../runs/run-state.ts';
+export {
+  type CancelOptions,
+  type RunSelection,
+  type RunStreamOptions,
+  type Runs,
+  runsOf,
+  type StartOptions,
+} from '../runs/runs-of.ts';
 export {
   type CallOptions,
   type FullContext,
@@ -16,13 +35,3 @@ export {
 } from './context.ts';
 export { defineWorkflow, type WorkflowDefinition, type WorkflowSettings } from './define.ts';
 export { retryRun } from './retry.ts';
-export {
-  type CancelOptions,
-  type ResultOptions,
-  type RunCounts,
-  type RunSelection,
-  type Runs,
-  type RunsRuntime,
-  runsOf,
-  type StartOptions,
-} from './runs-of.ts';

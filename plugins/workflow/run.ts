@@ -5,13 +5,14 @@
  *     start, result     entries: the starting event, and what `run` has returned
  *     shown             an entry: what `run` has passed to `show`
  *     starts, next      entries, with `restart`: the starts that the key remembers, and the one that waits for the run's end
- *     outcome/<number>  entries: how replaced runs have ended, if somebody has asked
+ *     outcome/<number>  entries: how recently replaced runs have ended
  *     step/<number>     an entry for each step, sleep, wait, emit and call
  *     early/<number>    an entry for each event that no wait has taken
  */
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../core/hooks/index.ts';
+import type { KeptOutcomes } from '../runs/outcomes.ts';
 import { type Refusal, showsRefusal } from '../runs/refused-start.ts';
 import {
   type EarlyEvent,
@@ -62,9 +63,8 @@ export interface RunHead
   /** Steps and events up to this number belong to a run that it has replaced. Each commit removes some. */
   replacedUpTo?: number;
   /** See results.ts. */
-  asked?:
-    | { readonly runs: readonly number[]; readonly waiting: readonly (readonly [to: string, run: number])[] }
-    | undefined;
+  asked?: { readonly waiting: readonly (readonly [to: string, run: number])[] } | undefined;
+  kept?: KeptOutcomes | undefined;
   /** Changes with each commit. A cached run is used only if its token matches. */
   token: string;
   /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
@@ -283,12 +283,20 @@ export class Run {
   /** Makes room for the key's next run. */
   clear(): void {
     const { head } = this;
-    const { workflow, token, order, asked, deadStart, refusedAtMs } = head;
+    const { workflow, token, order, asked, kept, deadStart, refusedAtMs } = head;
     for (const step of this.steps.values()) this.#leftovers.push(entryName('step', step));
     for (const early of this.early.values()) this.#leftovers.push(entryName('early', early));
     for (const all of [this.steps, this.early, this.pending, this.held]) all.clear();
     for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
-    Object.assign(head, Run.empty(workflow).head, { token, order, asked, deadStart, refusedAtMs, replacedUpTo: order });
+    Object.assign(head, Run.empty(workflow).head, {
+      token,
+      order,
+      asked,
+      kept,
+      deadStart,
+      refusedAtMs,
+      replacedUpTo: order,
+    });
     this.setResult(undefined);
     this.setExtra('shown', undefined);
   }
@@ -452,7 +460,7 @@ export class Run {
 }
 
 /** Readers of a stream see it, so the usual step's task has just its name. */
-export function taskNameOf({ kind, name, nth, undo }: StoredStep): string {
+export function taskNameOf({ kind, name, nth, undo }: StepRecord): string {
   const isPlain = kind === undefined && nth === undefined && undo === undefined && !name.includes('#');
   return isPlain ? name : `${name}#${undo === undefined ? (kind ?? 'step') : `undo${kind ?? ''}`}${nth ?? 1}`;
 }

@@ -19,7 +19,7 @@ import { hasEnded } from '../runs/run-state.ts';
 import { check, copyOf, sizeOf, writeOutput } from '../runs/values.ts';
 import { keepEvent, takeEarlyCancel } from './early-events.ts';
 import { parentIdOf } from './ids.ts';
-import { keepOutcome } from './results.ts';
+import { keepReplaced } from './results.ts';
 import type { NewStart, Run, StoredEvent } from './run.ts';
 import type { Turn } from './turn.ts';
 
@@ -97,7 +97,7 @@ async function checked({ run, cached: { services } }: Turn, event: CloudEvent, c
 }
 
 function replace(turn: Turn, start: NewStart): void {
-  keepOutcome(turn);
+  keepReplaced(turn);
   turn.run.clear();
   turn.hasReplaced = true;
   turn.timers.retry = null;

@@ -90,7 +90,7 @@ export function upgrade(old: WorkflowRun): Run {
   return run;
 }
 
-function isHead(state: unknown): state is RunHead {
+export function isHead(state: unknown): state is RunHead {
   return typeof state === 'object' && state !== null && 'token' in state && 'workflow' in state && !('steps' in state);
 }
 

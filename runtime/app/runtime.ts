@@ -607,9 +607,13 @@ export class Runtime extends Operations {
   }
 
   /** @internal */
-  protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+  protected async perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
     this.#deleted?.throwIfAborted();
-    const run = () => this.#calls.perform(name, params, this);
+    const run = () => this.#calls.perform(name, params, this, signal);
     return await (OPERATIONS[name].followsPublishes === true ? this.#publishes.after(run) : run());
   }
 

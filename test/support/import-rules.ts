@@ -64,7 +64,7 @@ const PIPELINE_FOLDERS = Object.entries({
   base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
   'event-path': 'source intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts executor.ts operators',
   'key-features':
-    'cancels.ts key-entries.ts count-states.ts streams tasks tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts',
+    'cancels.ts key-entries.ts count-states.ts unhandled streams tasks tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts',
   running: 'sink requests.ts lifecycle',
   operations: 'reload maintenance keys',
 }).flatMap(([group, names]) => names.split(' ').map((name) => `${group}/${name}`));

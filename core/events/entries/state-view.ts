@@ -1,11 +1,12 @@
 /** Lets a handler that spreads a value over state and entries show it to programs as one state. */
 
-import { isRecord } from '../envelope/envelope.ts';
+import type { Delivery } from '../contracts.ts';
+import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
 import type { Labels } from '../labels/labels.ts';
 import type { KeyChange, KeyRecord } from '../state/key-record.ts';
 import type { KeyStore } from '../state/key-store.ts';
 import type { StoreRecord } from '../state/record-format.ts';
-import { isTaskNote, namesIn, refRange, taskIn } from '../tasks/task-record.ts';
+import { isTaskNote, namesIn, refRange, type TaskStage, taskIn } from '../tasks/task-record.ts';
 import type { EntriesOptions, Entry } from './entries.ts';
 import { keyOfEntryRecord, type StoredEntries } from './stored-entries.ts';
 
@@ -36,6 +37,29 @@ export interface ViewedTask {
   readonly unavailableSinceMs: number | undefined;
 }
 
+/** A key with what is not committed yet. */
+export interface CurrentKey extends ViewedKey {
+  /** As in the handler's context. */
+  readonly pipeline: string;
+  readonly pipelineNames: readonly string[];
+  /** In milliseconds since 1970. */
+  readonly nowMs: number;
+  /** The key's events that are stored and due, and that `state` does not reflect yet, oldest first. */
+  readonly unhandled: readonly Delivery[];
+  /** Whether those may wait for long, in a pause or behind a backlog. */
+  readonly isBehind: boolean;
+  /** How far the key's latest task of this name has come. */
+  stageOf(name: string): TaskStage;
+}
+
+/** What a view's `read` returns. */
+export interface Reading {
+  /** The response, as JSON. */
+  readonly value: unknown;
+  /** Set if the response is not final: the query for the next read, after the key has changed. */
+  readonly next?: unknown;
+}
+
 /** Translates between what a handler stores and what programs see. Its methods are synchronous, and run on the main thread. */
 export interface StateView {
   /** Returns the JSON that `stateOf`, `stateOf$`, `states` and `ifState` see, for a key that has a state. Keep it below 256 KiB. */
@@ -47,6 +71,12 @@ export interface StateView {
   store(shown: unknown, key: ViewedKey): KeyChange;
   /** Estimates the memory that a call for this key takes, with the entries that it reads. Fewer large keys then run at once. */
   bytesOf?(state: unknown): number;
+  /** Responds to the `query` of `peek`, `peek$`, `peekChanges$` or `states`. The query is JSON from the caller, so check it. */
+  read?(key: CurrentKey, query: unknown): Reading;
+  /** The label `status` as it will be after the unhandled events. With it, a stream's `untilStatus` need not wait for a backlog. */
+  statusOf?(key: CurrentKey): string | undefined;
+  /** Whether the event may abort its key's tasks. None of them starts while such an event is stored and not handled. */
+  stopsTasks?(event: CloudEvent): boolean;
 }
 
 export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored: StoredEntries): ViewedKey {

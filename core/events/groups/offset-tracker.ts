@@ -176,6 +176,10 @@ function bitOf({ first }: Run, offset: number): number {
   return 1 << (offset - first);
 }
 
+export function isSettled(position: GroupPosition, offset: number): boolean {
+  return offset < position.offset || position.ahead.some(([first, next]) => offset >= first && offset < next);
+}
+
 /** The union of what is settled at two positions. */
 export function combinePlaces(one: GroupPosition, other: GroupPosition): GroupPosition {
   let offset = Math.max(one.offset, other.offset);

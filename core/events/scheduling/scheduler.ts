@@ -121,6 +121,8 @@ export class Scheduler {
   readonly cancelled = new Set<PendingEvent>();
   /** Nothing starts, except the timers of `letTimerPass`. */
   isHeld = false;
+  /** Called at the end of `finish`. */
+  onFinished: ((event: PendingEvent) => void) | null = null;
   readonly #counts = new StatusCounts();
   readonly #queues = new KeyQueues();
   /** Queues that may start, first come, first served. */
@@ -282,6 +284,14 @@ export class Scheduler {
   pendingOf(key: string, limit: number): readonly PendingEvent[] {
     const queues = this.#settings.by === 'key' ? [this.#queues.find(key)] : this.#queues.all();
     return pendingOfKey({ queues, due: this.#due.items }, key, limit);
+  }
+
+  /** The first events in a key's own queue. Unlike `pendingOf`, it visits nothing else. */
+  queuedOf(key: string, limit: number): readonly PendingEvent[] {
+    const events: PendingEvent[] = [];
+    for (let at = this.#queues.find(key)?.first ?? null; at !== null && events.length < limit; at = at.next)
+      events.push(at);
+    return events;
   }
 
   /**
@@ -507,6 +517,7 @@ export class Scheduler {
     if (event.isCancelled) this.cancelled.delete(event);
     if (event instanceof PendingTimer) this.timers.onFinished(event);
     this.#reschedule(queue);
+    this.onFinished?.(event);
   }
 
   /** The event starts again as the same attempt: it was not started, or its result was discarded. */

@@ -262,6 +262,11 @@ export class Timers {
     }
   }
 
+  /** All of the partition's events before this offset have reached the scheduler. It is 0 until the first one has. */
+  nextOf(partition: number): number {
+    return this.#partitions.get(partition)?.next ?? 0;
+  }
+
   /** The partition's clock: a timer that was due by then may fire. */
   clockOf(partition: number): number {
     return this.#of(partition).slowest.clockMs;

@@ -32,6 +32,8 @@ export interface StatesOptions {
   readonly where?: LabelFilter | undefined;
   /** Lists states as they are stored, without the handler's `view`. Default false. */
   readonly raw?: boolean | undefined;
+  /** Lists the responses of the view's `read` to this query, in place of the states. It sees no unhandled events. */
+  readonly query?: unknown;
 }
 
 /** The options of `countStates`. */
@@ -48,7 +50,7 @@ export interface PageRequest {
   readonly limit: number;
 }
 
-export type StatePageRequest = PageRequest & Pick<StatesOptions, 'where' | 'raw'>;
+export type StatePageRequest = PageRequest & Pick<StatesOptions, 'where' | 'raw' | 'query'>;
 
 export interface StatePage<State = unknown> {
   /** May have fewer entries than requested, even if more follow. */

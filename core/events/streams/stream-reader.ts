@@ -25,6 +25,7 @@ import {
 const PAGE_BATCHES = 256;
 const PAGE_CHARS = 1 << 18;
 const ID = /^([0-9a-z]{1,11})-([0-9a-z]{1,6})(?:-([0-9a-z]{1,11})-([0-9a-z]{1,11}))?$/;
+const HELD = '.held';
 /** Continuing after it starts over. */
 const NO_ID = '0';
 
@@ -56,6 +57,14 @@ export interface StreamEnd<Status extends string = string> {
   readonly task: null;
   readonly type: 'ended';
   readonly data: Status;
+}
+
+/** With `holds`: the key's label `status` has become `held`, or is no longer. */
+export interface StreamHold {
+  readonly id: string;
+  readonly task: null;
+  readonly type: 'held' | 'resumed';
+  readonly data: null;
 }
 
 /** Makes `stream` and `streamResponse` follow a key's work from its start to its end. */
@@ -166,6 +175,15 @@ export function endVanished(records: KeyStore, reader: Reader): StreamPage {
   return { items, reader: { ...reader, open }, hasMore: false };
 }
 
+/** Its id says that the key is held, so that a reader that reconnects learns if the key has resumed meanwhile. */
+export function holdOf({ position }: Reader, isHeld: boolean): StreamHold {
+  return { id: idOf(position) + (isHeld ? HELD : ''), task: null, type: isHeld ? 'held' : 'resumed', data: null };
+}
+
+export function isHeldAt(id: string | null): boolean {
+  return id?.endsWith(HELD) === true;
+}
+
 function isSkipped(records: KeyStore, batch: BatchAddress, { skipsUntil }: Position): boolean {
   if (batch.sequence > skipsUntil) return false;
   const span = spanOf(records, batch);
@@ -182,7 +200,7 @@ function idOf({ sequence, count, skipsUntil, beganMs }: Position): string {
 }
 
 function positionIn(id: string): Position | null {
-  const parts = ID.exec(id)?.slice(1);
+  const parts = ID.exec(isHeldAt(id) ? id.slice(0, -HELD.length) : id)?.slice(1);
   if (parts === undefined) return null;
   const [sequence = 0, count = 0, skipsUntil = 0, beganMs = 0] = parts.map((part = '0') => Number.parseInt(part, 36));
   return { sequence, count, skipsUntil, beganMs };

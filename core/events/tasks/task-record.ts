@@ -165,6 +165,9 @@ export function namesIn(ref: string): { readonly key: string; readonly name: str
   return { key: JSON.parse(key), name: JSON.parse(name) };
 }
 
+/** `waiting`: it has never begun. `begun`: it may have run, and waits to run again. `running`: until `onTask` has its outcome. */
+export type TaskStage = 'waiting' | 'begun' | 'running';
+
 export function taskText(task: StoredTask): string {
   const fields = { ...task, ref: undefined, home: undefined, key: undefined, name: undefined, data: undefined };
   return `${JSON.stringify(fields)}\n${task.data}`;

@@ -50,18 +50,24 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
   };
 }
 
-/** Reads the only partition of a topic from an offset, or from so many before its end if that is negative. */
+/** Reads a partition from an offset, or from so many before its end if that is negative. */
 export async function* scanFrom(
   cluster: KafkaCluster,
-  { offset, bytesMax, signal }: Pick<CursorOptions, 'bytesMax' | 'signal'> & { readonly offset: number },
+  {
+    partition,
+    offset,
+    bytesMax,
+    signal,
+  }: Pick<CursorOptions, 'bytesMax' | 'signal'> & Record<'partition' | 'offset', number>,
 ): AsyncGenerator<ScannedEvents> {
   const offsetAt = async (place: 'start' | 'written end'): Promise<number> =>
-    (await cluster.withRetries(WHAT, () => offsetsAt(cluster, [0], place), { signal })).get(0) ?? 0;
+    (await cluster.withRetries(WHAT, () => offsetsAt(cluster, [partition], place), { signal })).get(partition) ?? 0;
   const [start, end] = await Promise.all([offsetAt('start'), offsetAt('written end')]);
   const limits = { maxWaitMs: REST_WAIT_MS, bytesMax, unpacking: cluster.unpacking };
   for (let next = Math.max(start, offset < 0 ? end + offset : offset); next < end; ) {
     signal.throwIfAborted();
-    const once = async () => await fetchBatches(cluster.call, await cluster.layout(), new Map([[0, next]]), limits);
+    const once = async () =>
+      await fetchBatches(cluster.call, await cluster.layout(), new Map([[partition, next]]), limits);
     for (const read of await cluster.withRetries(WHAT, once, { signal })) {
       next = read.next;
       yield { events: eventsIn(cluster.context.topic, read).events, next, end };

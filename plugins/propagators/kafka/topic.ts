@@ -26,6 +26,8 @@ import { StateUndo } from './state-undo.ts';
 import { KafkaTransactions } from './transactions.ts';
 
 const BATCH_MAX = 1000;
+/** A reader that looks for one event decodes its whole fetch. */
+const SCAN_BYTES = 256 << 10;
 /** How long an open transaction can delay closing. */
 const CLOSE_MS = 5000;
 /** A write without a response is reported after this time. */
@@ -156,7 +158,11 @@ class KafkaTopic implements Propagator {
     if ((await this.#whenOpen).partitions.length > 1) return null;
     await this.#undo?.beforeRead(signal);
     if (isTakeover) await this.#transactions.finishOthers();
-    return scanFrom(this.#cluster, { offset, bytesMax: this.#options.prefetchBytes, signal });
+    return scanFrom(this.#cluster, { partition: 0, offset, bytesMax: this.#options.prefetchBytes, signal });
+  }
+
+  scanPartition(partition: number, offset: number, signal: AbortSignal): AsyncIterable<ScannedEvents> {
+    return scanFrom(this.#cluster, { partition, offset, bytesMax: SCAN_BYTES, signal });
   }
 
   async writtenEnds(): Promise<ReadonlyMap<number, number>> {

@@ -189,8 +189,12 @@ export class App extends Operations {
   }
 
   /** @internal */
-  protected perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
-    const perform = () => this.#with((runtime) => runtime.perform(name, params));
+  protected perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    const perform = () => this.#with((runtime) => runtime.perform(name, params, signal));
     return OPERATIONS[name].followsPublishes === true ? this.#publishes.after(perform) : perform();
   }
 

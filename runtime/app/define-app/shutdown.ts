@@ -21,7 +21,9 @@ export class Shutdown {
   /** Whether a call, or an observer of a key's state, waits for the runtime. */
   hasCallers({ link, feeds }: JoinedRuntime): boolean {
     if (link.pending > 0) return true;
-    return this.#isPatient && [...feeds].some((feed) => feed.name === 'stateChanges' && this.#isNew(feed));
+    return (
+      this.#isPatient && [...feeds].some((feed) => ['stateChanges', 'peeks'].includes(feed.name) && this.#isNew(feed))
+    );
   }
 
   /** Whether the host may be waiting for work by observing or polling. */

@@ -113,9 +113,13 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /** @internal */
-  override perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
-    if (name === 'stateOf') this.stateReadMs = monotonicMs();
-    return this.#byEitherName(params, (named) => super.perform(name, named));
+  override perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    if (name === 'stateOf' || name === 'peek') this.stateReadMs = monotonicMs();
+    return this.#byEitherName(params, (named) => super.perform(name, named, signal));
   }
 
   /** @internal */

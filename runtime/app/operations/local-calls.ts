@@ -31,10 +31,11 @@ export class LocalCalls {
     name: Name,
     params: ParamsOf<Name>,
     host: OperationHost,
+    signal?: AbortSignal,
   ): Promise<ResultOf<Name>> {
     const issue = issueIn(params, OPERATIONS[name].params);
     try {
-      const result = await OPERATIONS[name].run(params, host);
+      const result = await OPERATIONS[name].run(params, host, signal);
       this.#report(name, issue);
       return result;
     } catch (error) {

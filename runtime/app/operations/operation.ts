@@ -33,6 +33,8 @@ export interface Operation<Input, Result> {
   readonly inStop: 'runs' | 'waits' | 'repeats';
   /** Whether a remote call first waits for its client's earlier publishes, so that it covers their events. */
   readonly followsPublishes?: boolean;
+  /** It waits for work, as a request does. It must not use up the connections of other calls, and a test's clock advances for it. */
+  readonly isLong?: boolean;
   /** The result is JSON. The signal is aborted when a remote caller has gone. */
   run(params: Input, host: OperationHost, signal?: AbortSignal): Result | Promise<Result>;
 }
@@ -56,6 +58,14 @@ export function read<Shape extends Fields, Result>(
   run: Operation<Params<Shape>, Result>['run'],
 ): Operation<Params<Shape>, Result> {
   return { params, access: 'read', inStop: 'runs', run: byAnyName(run) };
+}
+
+/** A read that waits for work. A stop leaves it to the next process. */
+export function wait<Shape extends Fields, Result>(
+  params: Shape,
+  run: Operation<Params<Shape>, Result>['run'],
+): Operation<Params<Shape>, Result> {
+  return { ...read(params, run), inStop: 'repeats', isLong: true };
 }
 
 export function change<Shape extends Fields, Result>(

@@ -40,14 +40,21 @@ import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
-export interface RuntimeOperations extends Pick<Operations, keyof Operations> {}
+export interface RuntimeOperations extends Omit<Operations, `peek${string}`> {}
+
+/** Only `runsOf` passes it. */
+type Holds = { readonly holds?: boolean | undefined };
 
 export abstract class Operations {
   /** @internal The option `log`. */
   protected hostLog: Log | undefined;
 
   /** @internal */
-  protected abstract perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>>;
+  protected abstract perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>>;
 
   /** @internal */
   protected abstract observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
@@ -203,6 +210,82 @@ export abstract class Operations {
   }
 
   /**
+   * Returns what the `read` of the handler's view responds to a query. Unlike `stateOf`, the view also sees the key's events that were
+   * stored before this call and are not handled yet. It writes nothing, and waits for no backlog. `runsOf` reads in this way.
+   * @throws RangeError for an unknown pipeline, or one whose view has no `read`
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const view = { show: (state) => state, store: (state) => ({ state }), read: (key) => ({ value: key.unhandled.length }) };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * await idle.pause('visits');
+   * await idle.publish('visits', { type: 'visit', partitionkey: 'ada' });
+   * await idle.peek('visits', 'ada', null); // → 1
+   * await idle.close();
+   */
+  async peek(pipeline: string, key: string, query: unknown): Promise<unknown> {
+    return await this.perform('peek', { pipeline, key, query });
+  }
+
+  /**
+   * Like `peek`, but reads again at each change of the key, for as long as `read` returns a `next` query. It returns the last response
+   * early after `waitMs`, or when the pipelines stop.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const view = { show: (state) => state, store: (state) => ({ state }), read: () => ({ value: 'not yet', next: null }) };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * await idle.peekUntil('visits', 'ada', null, { waitMs: 500 }); // → { value: 'not yet', waitedMs: 500 }
+   * await idle.close();
+   */
+  async peekUntil(
+    pipeline: string,
+    key: string,
+    query: unknown,
+    { waitMs, signal }: { readonly waitMs: number; readonly signal?: AbortSignal | undefined },
+  ): Promise<{ readonly value: unknown; readonly waitedMs: number }> {
+    return await this.perform('peekUntil', { pipeline, key, query, waitMs }, signal);
+  }
+
+  /**
+   * Emits what `peek` returns, and then each change. It ends and reconnects like `stateOf$`.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const view = { show: (state) => state, store: (state) => ({ state }), read: ({ key }) => ({ value: key }) };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * await new Promise((resolve) => idle.peek$('visits', 'ada', null).subscribe(resolve)); // → 'ada'
+   * await idle.close();
+   */
+  peek$(pipeline: string, key: string, query: unknown): Observable<unknown> {
+    return this.observe('peeks', { pipeline, key, query });
+  }
+
+  /**
+   * Calls `read` twice for each key of each later commit: before it with the query, and after it with the `next` query that the first
+   * call has returned. Emits the items of the second response. A remote one misses what happens while it reconnects.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const read = ({ state = 0 }, before) => (before === 'first' ? { value: [], next: state } : { value: [state - before] });
+   * const view = { show: (state) => state, store: (state) => ({ state }), read };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * const seen = [];
+   * idle.peekChanges$('visits', 'first').subscribe((more) => seen.push(more));
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * await idle.setState('visits', 'ada', { state: 9 });
+   * seen; // → [7, 2]
+   * await idle.close();
+   */
+  peekChanges$(pipeline: string, query: unknown): Observable<unknown> {
+    return this.observe('peekChanges', { pipeline, query });
+  }
+
+  /**
    * Emits what a key's tasks `write`, once it is committed, until you unsubscribe. Cold. Continues across reloads, and completes when the
    * pipeline is removed or closed. A remote one reconnects instead, without a gap or a duplicate.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
@@ -227,9 +310,9 @@ export abstract class Operations {
   stream(
     pipeline: string,
     key: string,
-    { after, untilStatus }: StreamOptions & Partial<WholeStreamOptions> = {},
+    { after, untilStatus, holds }: StreamOptions & Partial<WholeStreamOptions> & Holds = {},
   ): Observable<unknown> {
-    return this.observe('stream', { pipeline, key, after: after || null, untilStatus }).pipe(
+    return this.observe('stream', { pipeline, key, after: after || null, untilStatus, holds }).pipe(
       filter(({ type }) => type !== 'start'),
       takeWhile(({ type }) => type !== 'ended', true),
     );
@@ -252,11 +335,11 @@ export abstract class Operations {
     pipeline: string,
     key: string,
     request: Request,
-    { untilStatus }: Partial<WholeStreamOptions> = {},
+    { untilStatus, holds }: Partial<WholeStreamOptions> & Holds = {},
   ): Response {
     return streamResponseOf(
       request,
-      (after) => this.observe('stream', { pipeline, key, after, untilStatus }),
+      (after) => this.observe('stream', { pipeline, key, after, untilStatus, holds }),
       this.hostLog,
     );
   }

@@ -5,7 +5,7 @@
  */
 
 import type { Observable, Subscription } from 'rxjs';
-import { ENDED, type StreamEnd, type StreamItem } from '../../../core/events/streams/stream-reader.ts';
+import { ENDED, type StreamEnd, type StreamHold, type StreamItem } from '../../../core/events/streams/stream-reader.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { isShuttingDown } from '../define-app/stop-signals.ts';
@@ -21,7 +21,7 @@ const HEADERS = {
   'x-accel-buffering': 'no',
 };
 
-type Follow = (after: string | null) => Observable<StreamItem | StreamEnd>;
+type Follow = (after: string | null) => Observable<StreamItem | StreamHold | StreamEnd>;
 
 /** @throws what `follow` throws */
 export function streamResponseOf(request: Request, follow: Follow, log: Log = createLog('runtime')): Response {

@@ -7,16 +7,19 @@
  */
 
 import { parseLabelFilter } from '../../../core/events/labels/labels.ts';
+import { TIMEOUT_MAX_MS } from '../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../core/events/results/unknown-pipeline.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, json, list, number, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
 import type { Offsets } from '../../events/pipeline/operations/keys/catch-up.ts';
-import { change, type Feed, feed, type Operation, type OperationHost, read } from './operation.ts';
+import type { Peeks } from '../../events/pipeline/operations/keys/peeks.ts';
+import { change, type Feed, feed, type Operation, type OperationHost, read, wait } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
 
 const pipeline = text();
 const key = text();
+const query = maybe(json());
 export const page = {
   prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
   after: optional(text()),
@@ -106,10 +109,20 @@ const operations = {
 
   stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),
 
+  peek: read({ pipeline, key, query }, ({ pipeline, key, query }, host) => peeksOf(pipeline, host).once(key, query)),
+
+  peekUntil: wait(
+    { pipeline, key, query, waitMs: number({ min: 0, max: TIMEOUT_MAX_MS }) },
+    ({ pipeline, key, query, waitMs }, host, signal) => peeksOf(pipeline, host).until(key, query, { waitMs, signal }),
+  ),
+
   states: read(
-    { pipeline, ...page, where: maybe(json()), raw: maybe(flag(false)) },
-    ({ pipeline, where, ...request }, { pipelines }) =>
-      pipelines.keysOf(pipeline).entries({ ...request, where: parseLabelFilter(where ?? {}) }),
+    { pipeline, ...page, where: maybe(json()), raw: maybe(flag(false)), query },
+    ({ pipeline, where, query, ...range }, host) => {
+      const request = { ...range, where: parseLabelFilter(where ?? {}) };
+      if (query !== undefined) return peeksOf(pipeline, host).page(request, query);
+      return host.pipelines.keysOf(pipeline).entries(request);
+    },
   ),
 
   countStates: read({ pipeline, by: text(), prefix: maybe(page.prefix) }, ({ pipeline, ...options }, { pipelines }) =>
@@ -164,12 +177,17 @@ const operations = {
 
 const feeds = {
   stream: feed(
-    { pipeline, key, after: optional(text()), untilStatus: maybe(list(text())) },
+    { pipeline, key, after: optional(text()), untilStatus: maybe(list(text())), holds: maybe(flag(false)) },
     {
       subject: ({ pipeline }) => `a stream of pipeline ${pipeline}`,
-      run({ pipeline, key, after, untilStatus }, host) {
+      run({ pipeline, key, after, untilStatus, holds }, host) {
         // A paused pipeline shows what it has.
-        const whole = untilStatus && { untilStatus, catchUp: () => catchUp(pipeline, host).catch(() => {}) };
+        const handleAll = () => catchUp(pipeline, host).catch(() => {});
+        const whole = untilStatus && {
+          untilStatus,
+          holds,
+          expected: peeksOf(pipeline, host).expectations(key, handleAll),
+        };
         return host.pipelines.keys.stream(pipeline, key, after, whole);
       },
       resume: (params, { id }) => ({ ...params, after: id }),
@@ -183,7 +201,31 @@ const feeds = {
       run: ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf$(key),
     },
   ),
+
+  peeks: feed(
+    { pipeline, key, query },
+    {
+      subject: ({ pipeline }) => `a key of pipeline ${pipeline}`,
+      run: ({ pipeline, key, query }, host) => peeksOf(pipeline, host).follow(key, query),
+    },
+  ),
+
+  peekChanges: feed(
+    { pipeline, query },
+    {
+      subject: ({ pipeline }) => `changes of pipeline ${pipeline}`,
+      run: ({ pipeline, query }, host) => peeksOf(pipeline, host).changes(query),
+      resume: (params) => params,
+    },
+  ),
 };
+
+function peeksOf(pipeline: string, { pipelines, allProcesses }: OperationHost): Peeks {
+  if (!allProcesses) return pipelines.keys.peeksOf(pipeline);
+  return pipelines.keys.peeksOf(pipeline, async (key) =>
+    (await allProcesses.gather('stages', { pipeline, key })).flat(),
+  );
+}
 
 function catchUp(pipeline: string, { pipelines, allProcesses }: OperationHost, signal?: AbortSignal): Promise<Offsets> {
   const others = async () => (await allProcesses?.gather('settledOffsets', pipeline)) ?? [];

@@ -51,6 +51,8 @@ function responsesOf(host: PipelinesHost, sampler: FlowSampler, measureWork: () 
         .parked(pipeline)
         .slice(0, PARKED_MAX)
         .map((one) => ({ ...one, letter: { ...one.letter, event: null } })),
+    stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
+      host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     release: (options: ReleaseOptions) => host.pipelines.release(options),

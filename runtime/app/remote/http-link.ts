@@ -83,6 +83,11 @@ interface SendOptions {
   readonly repeat?: (() => string) | undefined;
 }
 
+interface CallOptions extends SendOptions {
+  /** It waits for work, as a request does. */
+  readonly isLong?: boolean | undefined;
+}
+
 interface SendRequestOptions extends SendOptions {
   readonly timeoutMs: number;
   /** The request is sent once this has resolved. */
@@ -183,7 +188,7 @@ export class HttpLink {
    * @param body  JSON
    * @throws RuntimeConnectionError; TypeError if the process rejects the parameters
    */
-  async call<Answer>(name: string, body: string, { signal, repeat }: SendOptions = {}): Promise<Answer> {
+  async call<Answer>(name: string, body: string, { signal, repeat, isLong }: CallOptions = {}): Promise<Answer> {
     const call = callOf(name, body, repeat);
     const frozenMs = Math.min(TIMEOUT_MAX_MS, Math.max(FROZEN_MIN_MS, this.connectTimeoutMs));
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
@@ -192,7 +197,8 @@ export class HttpLink {
         const code = (call.isSent || call.isRepeated) && !READS.has(name) ? 'CONNECTION_LOST' : 'UNREACHABLE';
         abort(new RuntimeConnectionError(code, `the process at ${this.#origin} does not respond`));
       }, frozenMs / 2);
-      return await this.#send<Answer>(call, this.#agents.calls, until).finally(() => clearInterval(watch));
+      const agent = isLong === true ? this.#agents.requests : this.#agents.calls;
+      return await this.#send<Answer>(call, agent, until).finally(() => clearInterval(watch));
     });
   }
 
@@ -279,7 +285,8 @@ export class HttpLink {
     try {
       return await this.#untilAccepted(call, agent, signal);
     } catch (error) {
-      const isUnsure = call.isRepeated && error instanceof RuntimeConnectionError && error.applied === 'no';
+      const isUnsure =
+        call.isRepeated && !READS.has(call.name) && error instanceof RuntimeConnectionError && error.applied === 'no';
       throw isUnsure ? this.#lost(error) : error;
     } finally {
       this.#pending -= 1;

@@ -251,12 +251,16 @@ export class RemoteRuntime extends Operations {
   }
 
   /** @internal */
-  async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
-    const { followsPublishes, inStop } = OPERATIONS[name];
+  async perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    const { followsPublishes, inStop, isLong } = OPERATIONS[name];
     const body = JSON.stringify(params);
     if (followsPublishes === true) await this.#publishes.after(() => Promise.allSettled(this.#publishing));
     const repeat = inStop === 'repeats' ? () => body : undefined;
-    return valueIn(await this.#link.call<Outcome<ResultOf<Name>>>(routeOf(name), body, { repeat }));
+    return valueIn(await this.#link.call<Outcome<ResultOf<Name>>>(routeOf(name), body, { repeat, signal, isLong }));
   }
 
   /** @internal */

@@ -13,7 +13,14 @@ import { combinePlaces, type GroupPosition, type OffsetRange } from '../../../co
 import { FencedError } from '../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { type DedupeWindow, identityOf, isNewlyEmitted } from '../../../core/events/topics/dedupe-window.ts';
-import type { Clock, PartitionOffsets, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import type {
+  Clock,
+  PartitionOffsets,
+  Propagator,
+  ScannedEvents,
+  Subscription,
+  TransactionPart,
+} from '../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { Repeat } from '../../client/requests/exactly-once.ts';
 import { commitOnce, parentsOf } from '../../events/shared/znodes.ts';
@@ -240,6 +247,13 @@ export class ModelTopic implements Propagator {
     }
   }
 
+  async *scanPartition(partition: number, from: number): AsyncGenerator<ScannedEvents> {
+    const [start, end] = [Math.max(from, this.clean(partition)), this.highWater(partition)];
+    // `flatMap` skips holes.
+    const events = this.disk[partition]?.slice(start, end).flatMap((event, at) => ({ offset: start + at, event }));
+    if (from < end) yield { events: events ?? [], next: end, end };
+  }
+
   /** @throws Error for a second member of a group */
   subscribe(group: string, from: Beginning = this.#options.from ?? 'start'): ModelSubscription {
     if (this.groups.get(group)?.isClosed === false) throw new Error(`group ${group} already reads topic ${this.topic}`);
@@ -408,6 +422,10 @@ export class ModelSubscription implements Subscription {
   offsetsOf(partition: number): PartitionOffsets {
     const unsettled = this.#reached(partition).offset;
     return { unsettled, next: this.#next[partition] ?? 0, end: this.#topic.highWater(partition) };
+  }
+
+  async positionOf(partition: number): Promise<GroupPosition> {
+    return this.#reached(partition);
   }
 
   /** Delivers all unsettled events again, as after a rebalance. */

@@ -417,8 +417,13 @@ export class TestTopology extends Operations {
   }
 
   /** @internal */
-  protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
-    const run = () => this.#localCalls.perform(name, params, this.#host);
+  protected async perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    const run = () => this.#localCalls.perform(name, params, this.#host, signal);
+    if (OPERATIONS[name].isLong === true) return await this.#advanceUntilSettled(run());
     if (OPERATIONS[name].access === 'read') return await run();
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../../events/pipeline/operations/maintenance/erase.ts');

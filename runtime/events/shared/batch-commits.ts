@@ -2,20 +2,21 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { SeeksBack } from '../../../core/events/groups/seeks-back.ts';
-import type { Propagator, ScannedEvents, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import type { Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 
 export interface AppendingPropagator extends Propagator {
   /** Writes one batch, all or nothing. Resolves once it is durable. Returns null, and writes nothing, if that cannot be one batch. */
   append?(events: readonly CloudEvent[]): Promise<void> | null;
-  /** Reads from an offset to the present end, without a group. */
-  scanPartition?(partition: number, from: number, signal: AbortSignal): AsyncIterable<ScannedEvents>;
 }
 
 export interface NotingSubscription extends Subscription {
   /** See `CommittedOffset.keptBelow`. */
   keptBelowOf?(partition: number): number;
   seeksBackOf?(partition: number): SeeksBack | undefined;
+  /** What the group has settled, also in another member's partition. Null if that is not known yet. */
+  positionOf?(partition: number): Promise<GroupPosition | null>;
   readonly positions?: Positions;
 }
 

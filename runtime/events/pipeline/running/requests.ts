@@ -96,6 +96,7 @@ export class Requests {
   readonly #idPrefix: string;
   readonly #ids: CountedIds;
   readonly #pending = new Map<string, PendingReply[]>();
+  readonly #waiters = new Set<{ readonly pipeline: string }>();
   /** The number of pending replies, by pipeline. */
   readonly #counts = new Map<string, number>();
   /** The pipelines whose log has the hint about a handler that waits for itself. */
@@ -200,6 +201,22 @@ export class Requests {
     }
   }
 
+  /** A read waits for the pipeline's work. A stop treats it like a request, whose event is handled once it waits for no event. */
+  addWaiter(pipeline: string): { waitsForEvents(waits: boolean): void; end(): void } {
+    const waiter = { pipeline, count: 0 };
+    const waitsForEvents = (waits: boolean): void => {
+      this.#count(pipeline, Number(waits) - waiter.count);
+      waiter.count = Number(waits);
+    };
+    const end = (): void => {
+      waitsForEvents(false);
+      this.#waiters.delete(waiter);
+    };
+    this.#waiters.add(waiter);
+    waitsForEvents(true);
+    return { waitsForEvents, end };
+  }
+
   /** How many requests wait for a pipeline, or for the one that it was split from. */
   countFor(pipeline: string): number {
     const counts = this.#options
@@ -212,7 +229,8 @@ export class Requests {
   /** The pipelines whose handlers owe a reply, also one that comes later. */
   get awaited(): ReadonlySet<string> {
     const repliers = new Set([...this.#pending.values()].flat().map(({ replier }) => replier.config));
-    return new Set([...repliers].flatMap((config) => [config.name, this.handlerNameOf(config)]));
+    const names = [...repliers].flatMap((config) => [config.name, this.handlerNameOf(config)]);
+    return new Set([...names, ...Array.from(this.#waiters, ({ pipeline }) => pipeline)]);
   }
 
   /** Whether a caller may read this reply from the topic. Writing it there costs two syncs. */

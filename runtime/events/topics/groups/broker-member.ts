@@ -12,8 +12,8 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
-import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
-import { combinePlaces, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import { type CommittedOffset, parseOffset } from '../../../../core/events/groups/group-state.ts';
+import { combinePlaces, type GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import type {
   BrokerGroups,
@@ -312,6 +312,13 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     const share = this.cursor(partition);
     if (share === null || end === undefined) throw new Error(`partition ${partition} cannot be reached`);
     return { ...share.tracker.offsets, end, topicId: this.#options.broker() };
+  }
+
+  override async positionOf(partition: number): Promise<GroupPosition | null> {
+    if (this.cursor(partition) !== null || !this.#wasAssigned) return await super.positionOf(partition);
+    const path = `${this.#options.pathOf()}/${partition}`;
+    const znode = await this.#options.znodes.read(path);
+    return znode && parseOffset(path, znode.data);
   }
 
   /** A partition that cannot be reached counts with its last known end. */

@@ -7,7 +7,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
-import type { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
@@ -134,6 +134,10 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   keptBelowOf(partition: number): number {
     return this.#commits.keptBelowOf(partition);
+  }
+
+  async positionOf(partition: number): Promise<GroupPosition | null> {
+    return this.cursor(partition)?.tracker.placeWith() ?? null;
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -150,7 +150,7 @@ t('commands count as waiting only until they are handled', async () => {
   await jobs.start({ n: 1 }, k);
   await topology.pause('job');
   await jobs.cancel('other');
-  assert.is((await jobs.counts()).waiting, 3);
+  assert.is((await jobs.counts()).waiting, 2);
   await topology.resume('job');
   await jobs.pause();
   assert.match(await failure(jobs.result('k', { timeoutMs: 1000 })), /has not ended/);

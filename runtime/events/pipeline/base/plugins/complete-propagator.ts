@@ -5,6 +5,7 @@
 
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
+import type { GroupPosition } from '../../../../../core/events/groups/offset-tracker.ts';
 import type { Propagator, ScanStart } from '../../../../../core/hooks/steps.ts';
 import type { AppendingPropagator, NotingSubscription } from '../../../shared/batch-commits.ts';
 
@@ -21,6 +22,7 @@ export function completePropagator(given: AppendingPropagator) {
     canPrepare: given.prepare !== undefined,
     canAppend: given.append !== undefined,
     canScan: given.scan !== undefined,
+    canScanPartition: given.scanPartition !== undefined,
     hasWrittenEnds: given.writtenEnds !== undefined,
     hasCursor: given.cursor !== undefined,
     hasPartitionCount: given.partitionCount !== undefined,
@@ -70,6 +72,11 @@ export function completeSubscription(given: NotingSubscription) {
     lag: () => given.lag?.() ?? null,
     lags: () => given.lags?.() ?? null,
     offsetsOf: (partition: number) => given.offsetsOf?.(partition) ?? missing('offsetsOf'),
+    async positionOf(partition: number): Promise<GroupPosition | null> {
+      if (given.positionOf !== undefined) return await given.positionOf(partition);
+      const offsets = await given.offsetsOf?.(partition);
+      return offsets === undefined ? null : { offset: offsets.unsettled, ahead: [] };
+    },
     close: () => given.close(),
   };
 }

@@ -55,11 +55,23 @@ interface Watcher {
   complete(): void;
 }
 
+/** Looks at a key before a commit. The function that it returns looks again afterwards, and lists what has changed. */
+export type Comparison = (records: KeyStore, key: string) => (records: KeyStore) => readonly unknown[];
+
+interface Comparer {
+  readonly compare: Comparison;
+  readonly observer: Observer<unknown>;
+  /** The keys that the current commit changes. */
+  readonly changing: Set<string>;
+}
+
 /** The keys of one pipeline. */
 export class KeyStates {
   readonly storedName: string;
   readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
+  readonly #touchListeners = new Map<string, Set<Observer<void>>>();
+  readonly #comparers = new Set<Comparer>();
   readonly #ending = sharedAbort();
   #store: PipelineStore;
   #view: StateView | undefined;
@@ -73,12 +85,21 @@ export class KeyStates {
     this.attach(store, view);
   }
 
+  get view(): StateView | undefined {
+    return this.#view;
+  }
+
+  get isClosed(): boolean {
+    return this.#ending.signal.aborted;
+  }
+
   /** Switches to the store of the new sink after a reload. */
   attach(store: PipelineStore, view?: StateView): void {
     const isOtherStore = store !== this.#store;
     const sendAll = (): void => {
       for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
-      if (this.#streamReaders.size > 0) this.#follow();
+      if (this.#hasObservers) this.#follow();
+      for (const key of this.#touchListeners.keys()) this.#touch(key);
       for (const readers of this.#streamReaders.values()) for (const reader of readers) reader.next('removed');
     };
     // A key that changes its partition has two records in one commit, so the store says which one counts.
@@ -97,12 +118,15 @@ export class KeyStates {
     };
     this.#store = store;
     this.#view = view;
+    store.touch = (key) => this.#touch(key);
+    this.#listenToCommits();
     this.#stopListening();
     this.#stopListening = store.listen({
       onRecord: (record) => {
         if (this.#streamReaders.size > 0) this.#wakeStreamReaders(record);
-        if (this.#watchers.size === 0) return;
-        const key = record.type === 'key' ? record.key : view === undefined ? null : viewedKeyOf(record);
+        if (this.#watchers.size + this.#touchListeners.size === 0) return;
+        const key = this.#keyOf(record);
+        if (key !== null) this.#touch(key);
         if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
         if (view === undefined) return tell(key);
         // A view reads several records, so it waits for the rest of the commit.
@@ -142,24 +166,94 @@ export class KeyStates {
       return () => {
         watchers.delete(watcher);
         if (watchers.size === 0) this.#watchers.delete(key);
-        if (this.#watchers.size + this.#streamReaders.size === 0) this.#stopFollowing();
+        if (!this.#hasObservers) this.#stopFollowing();
       };
     });
   }
 
   /** @internal Emits when the key's stream has grown, or may have lost a task. It ends like `stateOf$`. */
   streamChanges$(key: string): Observable<'added' | 'removed'> {
+    return this.#observe(this.#streamReaders, key);
+  }
+
+  /** @internal Emits when the key may have changed, also in the middle of a commit, and for `PipelineStore.touch`. It ends like `stateOf$`. */
+  touches$(key: string): Observable<void> {
+    return this.#observe(this.#touchListeners, key);
+  }
+
+  #observe<Item>(byKey: Map<string, Set<Observer<Item>>>, key: string): Observable<Item> {
     return new Observable((subscriber) => {
       if (this.#ending.signal.aborted) return subscriber.complete();
-      const readers = this.#streamReaders.get(key) ?? new Set();
-      this.#streamReaders.set(key, readers.add(subscriber));
+      const observers = byKey.get(key) ?? new Set();
+      byKey.set(key, observers.add(subscriber));
       this.#follow();
       return () => {
-        readers.delete(subscriber);
-        if (readers.size === 0) this.#streamReaders.delete(key);
-        if (this.#watchers.size + this.#streamReaders.size === 0) this.#stopFollowing();
+        observers.delete(subscriber);
+        if (observers.size === 0) byKey.delete(key);
+        if (!this.#hasObservers) this.#stopFollowing();
       };
     });
+  }
+
+  #touch(key: string): void {
+    for (const listener of this.#touchListeners.get(key) ?? []) listener.next();
+  }
+
+  /** @internal Emits what `compare` finds for each key of each later commit. It ends like `stateOf$`. */
+  commits$(compare: Comparison): Observable<unknown> {
+    return new Observable((observer) => {
+      if (this.#ending.signal.aborted) return observer.complete();
+      const comparer = { compare, observer, changing: new Set<string>() };
+      const add = (): void => {
+        if (observer.closed) return;
+        this.#comparers.add(comparer);
+        this.#listenToCommits();
+        this.#follow();
+      };
+      // The mirror may lag behind other processes, and their earlier commits are no news.
+      if (this.#store.isShared) this.#store.mirror.catchUp().then(add, () => observer.complete());
+      else add();
+      return () => {
+        this.#comparers.delete(comparer);
+        this.#listenToCommits();
+        if (!this.#hasObservers) this.#stopFollowing();
+      };
+    });
+  }
+
+  #listenToCommits(): void {
+    const onApplying = (record: StoreRecord): void => {
+      const key = this.#keyOf(record);
+      if (key !== null) for (const comparer of this.#comparers) this.#compare(comparer, key);
+    };
+    this.#store.onApplying = this.#comparers.size === 0 ? null : onApplying;
+  }
+
+  #compare({ compare, observer, changing }: Comparer, key: string): void {
+    if (changing.has(key)) return;
+    const { mirror } = this.#store;
+    const read = <Result>(use: (records: KeyStore) => Result): Result | undefined => {
+      try {
+        return mirror.attempt(() => mirror.read(use));
+      } catch (error) {
+        return void observer.error(error);
+      }
+    };
+    const changesIn = read((records) => compare(records, key));
+    changing.add(key);
+    queueMicrotask(() => {
+      changing.delete(key);
+      for (const change of (changesIn && read(changesIn)) ?? []) observer.next(change);
+    });
+  }
+
+  /** The key whose shown state the record may change. */
+  #keyOf(record: StoreRecord): string | null {
+    return record.type === 'key' ? record.key : this.#view === undefined ? null : viewedKeyOf(record);
+  }
+
+  get #hasObservers(): boolean {
+    return this.#watchers.size + this.#streamReaders.size + this.#touchListeners.size + this.#comparers.size > 0;
   }
 
   /** @internal */
@@ -173,8 +267,14 @@ export class KeyStates {
     for (const reader of this.#streamReaders.get(key) ?? []) reader.next(record.text === null ? 'removed' : 'added');
   }
 
-  /** The first keys that have the prefix and come after `after`, in key order. It reads only the records that fit into the page. */
-  entries({ prefix, after, limit, where = {}, raw = false }: StatePageRequest): Promise<StatePage> {
+  /**
+   * The first keys that have the prefix and come after `after`, in key order. It reads only the records that fit into the page.
+   * @param show  returns what to list as a key's state
+   */
+  entries(
+    { prefix, after, limit, where = {}, raw = false }: StatePageRequest,
+    show = (records: KeyStore, key: string, record: KeyRecord): unknown => this.#stateIn(records, key, record),
+  ): Promise<StatePage> {
     const range = pageRange({ prefix, after, limit });
     return this.query((records) => {
       const { length: labelCount } = Object.keys(where);
@@ -185,7 +285,7 @@ export class KeyStates {
         const text = records.key(key)?.text ?? null;
         const record = parseKeyRecord(text);
         const { timers, labels } = record;
-        const state = raw ? record.state : this.#stateIn(records, key, record);
+        const state = raw ? record.state : show(records, key, record);
         const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
         if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key))
           entries.push({
@@ -302,6 +402,7 @@ export class KeyStates {
   }
 
   #allWatchers(): readonly Omit<Watcher, 'next'>[] {
-    return [...this.#watchers.values(), ...this.#streamReaders.values()].flatMap((watchers) => [...watchers]);
+    const byKey = [...this.#watchers.values(), ...this.#streamReaders.values(), ...this.#touchListeners.values()];
+    return [...byKey.flatMap((watchers) => [...watchers]), ...Array.from(this.#comparers, (one) => one.observer)];
   }
 }

@@ -12,11 +12,11 @@ import { listPages } from '../../../shared/list-pages.ts';
 /** @throws RangeError or TypeError for invalid options */
 export async function* listStates<State>(
   pageOf: (request: StatePageRequest) => Promise<StatePage>,
-  { where, raw, ...options }: StatesOptions,
+  { where, raw, query, ...options }: StatesOptions,
 ): AsyncGenerator<KeyEntry<State>, void> {
   // JSON would drop an undefined label, and select too many keys.
   if (where !== undefined) parseLabelFilter(where);
   // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
-  for await (const { key, state, ...rest } of listPages((page) => pageOf({ ...page, where, raw }), options))
+  for await (const { key, state, ...rest } of listPages((page) => pageOf({ ...page, where, raw, query }), options))
     yield { key, state: state as State | undefined, ...rest };
 }

@@ -38,6 +38,8 @@ const LONGEST_ID = 'x'.repeat(32);
  */
 export type StoreKind = 'durable' | 'memory' | 'none';
 
+type StoreListener = Partial<Omit<MirrorListener, 'onApplying'>>;
+
 interface PipelineStoreOptions extends MirrorOptions {
   readonly kind: StoreKind;
   readonly topic: StateTopic;
@@ -53,8 +55,12 @@ export class PipelineStore {
   readonly topic: StateTopic;
   readonly mirror: StateMirror;
   readonly keys = new UncommittedKeys((key) => this.mirror.read((records) => records.key(key)?.text ?? null));
+  /** Called before each committed record. It is set only while somebody compares keys with what they were. */
+  onApplying: ((record: StoreRecord) => void) | null = null;
+  /** Call it when a key has changed without a record: an event of it has come or gone, or a task of it has begun. */
+  touch: (key: string) => void = () => {};
   readonly #options: PipelineStoreOptions;
-  readonly #listeners = new Set<Partial<MirrorListener>>();
+  readonly #listeners = new Set<StoreListener>();
   #nextId = 0;
   #takesPacks: boolean | undefined;
   #lastRedrivenId = Number.MIN_SAFE_INTEGER;
@@ -67,6 +73,7 @@ export class PipelineStore {
     this.mirror = new StateMirror(
       { ...options, topic: options.kind === 'durable' ? options.topic : null },
       {
+        onApplying: (record) => this.onApplying?.(record),
         onRecord(record) {
           for (const listener of listeners) listener.onRecord?.(record);
         },
@@ -93,7 +100,7 @@ export class PipelineStore {
   }
 
   /** @returns a function that removes the listener */
-  listen(listener: Partial<MirrorListener>): () => void {
+  listen(listener: StoreListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }

@@ -78,6 +78,8 @@ export interface MirrorOptions {
 }
 
 export interface MirrorListener {
+  /** A committed record is about to change the store. */
+  onApplying?(record: StoreRecord): void;
   /** A record was committed, here or by another process. */
   onRecord(record: StoreRecord): void;
   onDue: KeyStore['onDue'];
@@ -221,6 +223,7 @@ export class StateMirror {
 
   /** Takes records without writing them to the topic. */
   apply(records: readonly StoreRecord[]): void {
+    for (const record of records) this.#listener.onApplying?.(record);
     // A store that is being loaded gets them from the topic.
     this.attempt(() =>
       this.read((stored) => {
@@ -428,6 +431,7 @@ export class StateMirror {
       const isNew = offset >= from.next && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
       const record = isNew ? readStoreEvent(event) : null;
       if (record === null) continue;
+      if (purpose !== 'load') this.#listener.onApplying?.(record);
       this.#records.apply(record);
       if (purpose !== 'load') this.#listener.onRecord(record);
     }

@@ -21,6 +21,8 @@ export class Topic {
   readonly name: string;
   readonly propagator: CompletePropagator;
   readonly feed = new EventFeed();
+  /** Unlike the feed's observers, they get accepted events before their `publish` resolves. They must not throw. */
+  readonly listeners = new Set<(events: readonly CloudEvent[]) => void>();
   /** Gets the events that were dropped as duplicates. Set by the first request. */
   onDuplicates: OnDuplicates | undefined;
   #schema: TopicSchema | null = null;
@@ -199,6 +201,7 @@ export class Topic {
   #show(events: readonly CloudEvent[]): void {
     this.#published += events.length;
     this.feed.publish(events);
+    for (const listener of this.listeners) listener(events);
     this.#onPublished(events);
   }
 

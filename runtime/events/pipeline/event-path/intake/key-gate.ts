@@ -65,18 +65,27 @@ export class KeyGate {
     return closed !== null && deliveries.some(({ key }) => closed.keys.has(key)) ? closed.opened : null;
   }
 
+  /** Whether the event was erased. */
+  covers(delivery: Delivery): boolean {
+    const isIn = ({ keys, ends }: Backlog): boolean =>
+      keys.has(delivery.key) && isBelow(ends.get(delivery.partition), delivery.offset, delivery.topicId);
+    return this.#backlogs.some(isIn) || this.marks.cover(delivery);
+  }
+
   split(deliveries: readonly Delivery[]): Record<'kept' | 'erased', readonly Delivery[]> {
     if (this.#backlogs.length === 0 && this.marks.isEmpty) return { kept: deliveries, erased: [] };
     const [kept, erased]: [Delivery[], Delivery[]] = [[], []];
     for (const delivery of deliveries) {
-      const { key, partition, offset, topicId } = delivery;
-      const isBelow = (last: PartitionEnd | undefined, at: number): boolean =>
-        last !== undefined && at < last.end && topicId?.endsWith(last.topicId ?? '') !== false;
-      const isErased = this.#backlogs.some(({ keys, ends }) => keys.has(key) && isBelow(ends.get(partition), offset));
-      (isErased || this.marks.cover(delivery) ? erased : kept).push(delivery);
-      for (const { ends } of this.#backlogs) if (!isBelow(ends.get(partition), offset + 1)) ends.delete(partition);
+      const { partition, offset, topicId } = delivery;
+      (this.covers(delivery) ? erased : kept).push(delivery);
+      for (const { ends } of this.#backlogs)
+        if (!isBelow(ends.get(partition), offset + 1, topicId)) ends.delete(partition);
     }
     this.#backlogs = this.#backlogs.filter(({ ends }) => ends.size > 0);
     return { kept, erased };
   }
+}
+
+function isBelow(last: PartitionEnd | undefined, offset: number, topicId: string | undefined): boolean {
+  return last !== undefined && offset < last.end && topicId?.endsWith(last.topicId ?? '') !== false;
 }

@@ -6,11 +6,14 @@ import type { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import {
   ENDED,
   endVanished,
+  holdOf,
+  isHeldAt,
   openStream,
   openWholeStream,
   type Reader,
   readStream,
   type StreamEnd,
+  type StreamHold,
   type StreamItem,
   type StreamPage,
   type WholeStreamOptions,
@@ -20,9 +23,15 @@ import { Observable } from '../../../../kit/rxjs.ts';
 import { takeTurn } from '../../../../kit/take-turn.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 
-interface Whole extends WholeStreamOptions {
-  /** Resolves once the key's stored events are handled. One of them may start its work again. */
-  catchUp(): Promise<unknown>;
+export interface Whole extends WholeStreamOptions {
+  /** Adds a `StreamHold` whenever the status becomes `held`, or stops being so. */
+  readonly holds?: boolean | undefined;
+  /**
+   * Looks at the key's events that were stored before the stream began. One of them may start its work again.
+   * @param hasEnded  whether its committed status is an end
+   * @returns its status after them, if that is known. Null once they are handled
+   */
+  expected(hasEnded: boolean): Promise<{ readonly status: string | undefined } | null>;
 }
 
 /** Cold. Continues across reloads, and completes when the pipeline is removed or closed. */
@@ -32,7 +41,7 @@ export function followStream(
   after: string | null,
   clock: Clock,
   whole?: Whole,
-): Observable<StreamItem | StreamEnd> {
+): Observable<StreamItem | StreamHold | StreamEnd> {
   return new Observable((subscriber) => {
     const due = { added: false, removed: false, status: false };
     let wake = (): void => {};
@@ -41,12 +50,24 @@ export function followStream(
       due.added ||= hasMore;
       return reader;
     };
-    const { isGoneIn, endIn } = endChecks(key, whole);
+    const changed = (): Promise<void> => new Promise((resolve) => (wake = resolve));
+    const checks = new EndChecks(keys, key, whole, after);
+    const end = (data: string): void => {
+      subscriber.next({ id: ENDED, task: null, type: 'ended', data });
+      subscriber.complete();
+    };
     const follow = async (): Promise<void> => {
-      if (whole && after === null && (await keys.query(endIn))) await whole.catchUp();
+      // The chunks that the key has now may be those of a run that is about to be replaced.
+      for (let start = await checks.start(); start !== 'open'; start = await checks.start()) {
+        if (start !== 'wait') return end(start.endsAs);
+        if (!due.status) await changed();
+        due.status = false;
+      }
       let reader = emit(
         await keys.query((records) => (whole ? openWholeStream : openStream)(records, key, after, clock.now())),
       );
+      let isHeld = isHeldAt(after);
+      due.status = whole !== undefined;
       while (!subscriber.closed) {
         if (due.added) {
           await takeTurn();
@@ -59,19 +80,26 @@ export function followStream(
           due.removed = false;
           if (reader.open.size > 0) reader = emit(await keys.query((records) => endVanished(records, reader)));
         } else if (due.status) {
-          // In one read, so that no chunk is left behind.
           due.status = false;
-          const [data, isGone, page] = await keys.query(
-            (records) => [endIn(records), isGoneIn(records), readStream(records, reader)] as const,
+          await checks.start();
+          const { isCaughtUp } = checks;
+          // In one read, so that no chunk is left behind.
+          const [status, isGone, page] = await keys.query(
+            (records) => [checks.statusIn(records), checks.isGoneIn(records), readStream(records, reader)] as const,
           );
           reader = emit(page);
           due.status ||= page.hasMore;
-          if ((data === undefined && !isGone) || page.hasMore) continue;
+          if (page.hasMore || (checks.isEnd(status) && !isCaughtUp)) continue;
+          if (checks.isEnd(status)) return end(status);
+          if (whole?.holds === true && !isGone && isHeld !== (status === 'held')) {
+            isHeld = !isHeld;
+            subscriber.next(holdOf(reader, isHeld));
+          }
+          if (!isGone) continue;
           // An erased key has no status to end with.
-          if (data === undefined) emit(await keys.query((records) => endVanished(records, reader)));
-          else subscriber.next({ id: ENDED, task: null, type: 'ended', data });
+          emit(await keys.query((records) => endVanished(records, reader)));
           subscriber.complete();
-        } else await new Promise<void>((resolve) => (wake = resolve));
+        } else await changed();
       }
     };
     const changes = keys.streamChanges$(key).subscribe({
@@ -87,20 +115,56 @@ export function followStream(
       due.status = true;
       wake();
     };
-    if (whole) changes.add(keys.stateOf$(key).subscribe({ next: onState, error: (error) => subscriber.error(error) }));
+    if (whole) changes.add(keys.touches$(key).subscribe({ next: onState, error: (error) => subscriber.error(error) }));
     if (!subscriber.closed) follow().catch((error: unknown) => subscriber.error(error));
     return changes;
   });
 }
 
-/** A key is gone only if `endIn` has seen it before. */
-function endChecks(key: string, whole: Whole | undefined) {
-  let hasExisted = false;
-  const isGoneIn = (records: KeyStore): boolean => hasExisted && records.key(key)?.text == null;
-  const endIn = (records: KeyStore): string | undefined => {
-    const status = parseKeyRecord(records.key(key)?.text ?? null).labels?.status;
-    hasExisted ||= status !== undefined;
-    return whole?.untilStatus.find((one) => one === status);
-  };
-  return { isGoneIn, endIn };
+/** Decides when a whole stream ends. */
+class EndChecks {
+  readonly #keys: KeyStates;
+  readonly #key: string;
+  readonly #whole: Whole | undefined;
+  /** Whether the committed status counts. A reader that reconnects has waited for that before. */
+  #isCaughtUp: boolean;
+  #hasExisted = false;
+
+  constructor(keys: KeyStates, key: string, whole: Whole | undefined, after: string | null) {
+    this.#keys = keys;
+    this.#key = key;
+    this.#whole = whole;
+    this.#isCaughtUp = whole === undefined || after !== null;
+  }
+
+  /** What a new reader does: it reads the key's chunks, waits for a change, or gets only the end that a stored cancel makes certain. */
+  async start(): Promise<'open' | 'wait' | { readonly endsAs: string }> {
+    if (this.#isCaughtUp) return 'open';
+    const status = await this.#keys.query((records) => this.statusIn(records));
+    const expected = (await this.#whole?.expected(this.isEnd(status))) ?? null;
+    this.#isCaughtUp = expected === null || (this.isEnd(status) && expected.status === status);
+    if (this.#isCaughtUp) return 'open';
+    if (this.isEnd(expected?.status)) return { endsAs: expected.status };
+    return this.isEnd(status) ? 'wait' : 'open';
+  }
+
+  /** Whether the key's earlier events are handled, or leave its end as it is. `start` finds that out. */
+  get isCaughtUp(): boolean {
+    return this.#isCaughtUp;
+  }
+
+  statusIn(records: KeyStore): string | undefined {
+    const status = parseKeyRecord(records.key(this.#key)?.text ?? null).labels?.status;
+    this.#hasExisted ||= status !== undefined;
+    return status;
+  }
+
+  isEnd(status: string | undefined): status is string {
+    return status !== undefined && this.#whole?.untilStatus.includes(status) === true;
+  }
+
+  /** A key is gone only if `statusIn` has seen it before. */
+  isGoneIn(records: KeyStore): boolean {
+    return this.#hasExisted && records.key(this.#key)?.text == null;
+  }
 }

@@ -35,6 +35,7 @@ import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
+import type { TaskBars } from '../unhandled/task-bars.ts';
 import type { EagerStarts } from './eager-starts.ts';
 import { LINGER_LOOK_MS, type LingeringCalls } from './lingering-calls.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
@@ -70,6 +71,7 @@ interface TaskAttemptsOptions {
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
   readonly gate: StartGate;
+  readonly bars: TaskBars;
   readonly queue: TaskQueue;
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
@@ -183,11 +185,11 @@ export class TaskAttempts {
 
   /** Whether an eager task begins before its commit (E195). Only the store has the queues in which tasks wait for limits. */
   #verdictOn(task: StoredTask, elapsedMs: number): 'begin' | 'wait' | 'store' {
-    const { queue, eager, intake } = this.#options;
+    const { queue, eager, intake, bars } = this.#options;
     const heldBy = queue.holdOf(task, elapsedMs);
     if (heldBy === 'limits' || intake.guard?.isActive) return 'store';
     if (heldBy === 'slots' || eager.wouldOvertake(task) || intake.guard?.admitsEagerTask() === false) return 'wait';
-    return eager.isAlone(task) && !this.isBusy(task.ref) ? 'begin' : 'store';
+    return eager.isAlone(task) && !this.isBusy(task.ref) && !bars.has(task.key) ? 'begin' : 'store';
   }
 
   /** Whether the disk and the memory have room for it. */
@@ -262,6 +264,7 @@ export class TaskAttempts {
     this.#byCall.set(attempt.callId, attempt);
     this.#byRef.set(task.ref, attempt);
     queue.onStarted(task, elapsedMs);
+    intake.store.touch(task.key);
     this.#options.gate.onTaskStarted(task, elapsedMs);
     if (started === undefined) return void this.#unsent.add(attempt);
     const record = (): void => this.#recordStart(attempt, { ...verdict.progress, started });

@@ -17,8 +17,9 @@ import type { LimiterMember } from '../../../../../core/events/scheduling/shared
 import { TaskQueue } from '../../../../../core/events/scheduling/task-queue.ts';
 import { afterAbort, isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
 import { DueCursors } from '../../../../../core/events/state/due-cursors.ts';
-import { keyInNoteName, type StoreRecord } from '../../../../../core/events/state/record-format.ts';
+import { keyInNoteName, keyNoteRange, type StoreRecord } from '../../../../../core/events/state/record-format.ts';
 import {
+  type ReadyEntry,
   readyEntryOf,
   type TaskIndex,
   type TimedKind,
@@ -34,6 +35,7 @@ import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { CommitPart, Commits, HeldCommits } from '../../event-path/commit/commit.ts';
 import type { LeavingTasks } from '../../event-path/intake/handover.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
+import type { TaskBars } from '../unhandled/task-bars.ts';
 import { BackoffShift } from './backoff-shift.ts';
 import { EagerStarts } from './eager-starts.ts';
 import { LingeringCalls } from './lingering-calls.ts';
@@ -54,6 +56,7 @@ interface TasksOptions {
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
   readonly gate: StartGate;
+  readonly bars: TaskBars;
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
   readonly hasStreamReader: (key: string) => boolean;
@@ -99,17 +102,13 @@ export class Tasks implements LeavingTasks {
     const isRunning = (ref: string): boolean => this.attempts.startOf(ref) !== undefined;
     const eager = new EagerStarts({ intake, records, commits, clock, isRunning, slots: () => queue.slots });
     const outcomes = new TaskOutcomes({ ...options, records, clock, isStartHeld: (task) => eager.isHeld(task) });
-    const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
     const queue: TaskQueue = new TaskQueue({
       ...sent.options,
       read: (use) => this.#read(use),
       isOwn: this.#mayStartIn,
       limiterOf: options.limiterOf,
       firstIn: (home, from, limiter) => this.#read((index) => index.firstReady(home, from, limiter)),
-      firstOf: (key, limiter) =>
-        this.#erasing?.has(key)
-          ? null
-          : this.#read((index) => index.firstReadyOf({ key, limiter }, isBusy, this.#mayStartIn)),
+      firstOf: (key, limiter) => this.#firstOf(key, limiter),
     });
     const cursorsOf = (kind: TimedKind) =>
       new DueCursors((home, range) => this.#read((index) => index.timed(kind, home, range)));
@@ -139,6 +138,14 @@ export class Tasks implements LeavingTasks {
       onLoaded: () => this.#startOver(),
     });
     signal.addEventListener('abort', stop, { once: true });
+  }
+
+  /** Null makes the queue forget the key, until `#follow` finds its tasks again. */
+  #firstOf(key: string, limiter: string | undefined): ReadyEntry | null {
+    if (this.#erasing?.has(key)) return null;
+    const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
+    const first = this.#read((index) => index.firstReadyOf({ key, limiter }, isBusy, this.#mayStartIn));
+    return first === null || this.#options.bars.has(key) ? null : first;
   }
 
   #serveWrites(): void {
@@ -179,7 +186,8 @@ export class Tasks implements LeavingTasks {
     this.queue.nextMs = Infinity;
     if (guard?.hasSoloRun) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
     if (elapsedMs < this.#suspectsMs) this.#nextMs = Math.min(this.#nextMs, this.#suspectsMs);
-    if (mayStart && !this.isStopped && !this.isPaused && elapsedMs >= this.#suspectsMs) {
+    const isHeld = this.isStopped || this.isPaused || this.#options.bars.isScanning;
+    if (mayStart && !isHeld && elapsedMs >= this.#suspectsMs) {
       store.mirror.attempt(() => this.attempts.start(now));
       this.eager.storeOverdue(elapsedMs);
     } else this.eager.storeAll();
@@ -300,6 +308,13 @@ export class Tasks implements LeavingTasks {
     const { wake, outcome } = this.#cursors;
     if (this.#loads !== intake.loads) this.#reset(elapsedMs);
     this.#backoffs.follow(now);
+    const { bars } = this.#options;
+    for (const key of bars.changed) {
+      this.queue.onChanged(key);
+      const refs = intake.store.mirror.read((all) => all.noteNames({ ...keyNoteRange('j', key), limit: Infinity }));
+      for (const ref of refs) this.#freed.add(ref);
+      bars.changed.delete(key);
+    }
     for (const ref of this.#freed) {
       this.#follow(this.#records.read(ref));
       this.#freed.delete(ref);
@@ -347,6 +362,7 @@ export class Tasks implements LeavingTasks {
     else if (!task.isAborted) {
       this.#read((index) => index.wake(task));
       this.queue.onReady(readyEntryOf(task));
+      this.#options.intake.store.touch(task.key);
     } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
     else if (!this.attempts.waitsForOldCall(task))
       this.outcomes.end(

@@ -13,14 +13,15 @@ import { type CancelSelection, checkSelection } from '../../../../../core/events
 import type { KeyChange } from '../../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../../core/events/state/set-state.ts';
 import { type CountOptions, checkString } from '../../../../../core/events/state/state-pages.ts';
-import type { StreamEnd, StreamItem } from '../../../../../core/events/streams/stream-reader.ts';
+import type { StreamEnd, StreamHold, StreamItem } from '../../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../../core/events/timeline/entry.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import { countStates } from '../../key-features/count-states.ts';
-import { followStream } from '../../key-features/streams/follow-stream.ts';
+import { followStream, type Whole } from '../../key-features/streams/follow-stream.ts';
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
+import { type OtherStages, Peeks } from './peeks.ts';
 import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
 
@@ -62,13 +63,24 @@ export class KeyOperations {
     return await states.query((records) => taskPageOf(records, request, startOf));
   }
 
+  peeksOf(pipeline: string, others?: OtherStages): Peeks {
+    return new Peeks(this.#running, this.statesOf(pipeline), others);
+  }
+
   /** @internal See `Runtime.stream`. */
+  stream(pipeline: string, key: string, after: string | null): Observable<StreamItem | StreamEnd>;
   stream(
     pipeline: string,
     key: string,
     after: string | null,
-    whole?: Parameters<typeof followStream>[4],
-  ): Observable<StreamItem | StreamEnd> {
+    whole?: Whole,
+  ): Observable<StreamItem | StreamHold | StreamEnd>;
+  stream(
+    pipeline: string,
+    key: string,
+    after: string | null,
+    whole?: Whole,
+  ): Observable<StreamItem | StreamHold | StreamEnd> {
     checkString(key, 'key');
     return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock, whole);
   }

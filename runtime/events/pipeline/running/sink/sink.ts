@@ -13,7 +13,7 @@ import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promi
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import { DISK_HOLD_MS } from '../../../../../core/events/disk/disk-level.ts';
 import type { StateView } from '../../../../../core/events/entries/state-view.ts';
-import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, keyOf } from '../../../../../core/events/envelope/envelope.ts';
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import type { KeySelection } from '../../../../../core/events/envelope/key-selection.ts';
 import { type Reply, refusal } from '../../../../../core/events/results/reply.ts';
@@ -63,6 +63,7 @@ import { taskCountsOf, taskStatusOf, UNDECLARED } from '../../key-features/tasks
 import { Tasks } from '../../key-features/tasks/tasks.ts';
 import { fairnessOf } from '../../key-features/tenants/fairness.ts';
 import { waitingTenants } from '../../key-features/tenants/tenant-status.ts';
+import { TaskBars } from '../../key-features/unhandled/task-bars.ts';
 import type { BlockWatch } from './block-watch.ts';
 import { DiskHold } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -132,6 +133,7 @@ export class Sink implements IntakeReader {
   readonly work: WorkMeter;
   readonly erasedUnread: ErasedUnread;
   readonly lingering: LingeringEvents;
+  readonly bars: TaskBars;
   isPaused = false;
   #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -176,8 +178,16 @@ export class Sink implements IntakeReader {
     this.#gate = gate;
     this.#entries = new KeyEntries(store, signal);
     if (runner.main !== undefined) this.#entries.serve(runner.main, options.view);
+    this.bars = new TaskBars({
+      intake,
+      stopsTasks: runner.tasks && options.view?.stopsTasks?.bind(options.view),
+      seams,
+      signal,
+      onChange,
+    });
     const common = {
       ...options,
+      bars: this.bars,
       gate,
       commits: {
         add: (commit: Commit) => this.#committer.add(commit),
@@ -484,10 +494,36 @@ export class Sink implements IntakeReader {
       stopTimeoutMs: handler.stopTimeoutMs,
       hasTasks: this.tasks !== null,
     });
+    if (this.#options.view !== undefined) this.#followKeys();
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#keepTicking();
     this.onChange();
+  }
+
+  /** Tells bars and readers when a key's events come and go, which no record shows. */
+  #followKeys(): void {
+    const { topic, store } = this.intake;
+    const onPublished = (events: readonly CloudEvent[]): void => {
+      for (const event of events) {
+        const key = keyOf(event);
+        if (key === null) continue;
+        this.bars.onPublished(key, event);
+        store.touch(key);
+      }
+    };
+    topic.listeners.add(onPublished);
+    this.#scheduler.onFinished = ({ delivery }) => this.#onFinished(delivery);
+    this.#closing.signal.addEventListener('abort', () => {
+      topic.listeners.delete(onPublished);
+      this.#scheduler.onFinished = null;
+    });
+  }
+
+  #onFinished({ key }: Delivery): void {
+    if (key === null) return;
+    this.bars.onFinished(key);
+    this.intake.store.touch(key);
   }
 
   /** Takes a new `concurrency` and new `limits`, and interrupts nothing. */
@@ -599,6 +635,7 @@ export class Sink implements IntakeReader {
   /** Their errors don't go to the reply topic, because they would have the key there. */
   #onErased(deliveries: readonly Delivery[]): void {
     this.#executor.counts.skipped += deliveries.length;
+    for (const one of deliveries) this.#onFinished(one);
     const refusals = deliveries.flatMap((one) => refusal(one, 'cancelled', 'its key was erased').replies ?? []);
     for (const reply of refusals) this.#options.replies.deliver(reply);
     this.replies.refuse(refusals).catch(() => {}); // closed
@@ -710,6 +747,7 @@ export class Sink implements IntakeReader {
     return [
       // Take what is due. Also while it is paused, so that timers keep their place among the events.
       intake.feed,
+      this.bars,
       tasks && { step: (now) => this.#takeDueTasks(now) },
       { step: (now) => scheduler.wake(now), waitMs: (now) => scheduler.waitMs(now) },
       { step: () => intake.markTimers() },

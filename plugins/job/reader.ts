@@ -1,0 +1,60 @@
+/** What a handle reads of a job's key. It applies the unhandled events by the same table as the worker will. */
+
+import type { CurrentKey, Delivery, TaskStage } from '../../core/hooks/index.ts';
+import type { RunReader } from '../runs/reader.ts';
+import type { RunPhase, WorkflowRun } from '../runs/run-state.ts';
+import { apply } from './apply.ts';
+import { commandOf, startOf } from './inputs.ts';
+import { loadViewed } from './load.ts';
+import { isRetried } from './phases.ts';
+import { type JobRecord, TASKS } from './record.ts';
+import { outcomeOf } from './replies.ts';
+import { latestRun, runOfStart } from './starts.ts';
+import type { Rules } from './turn.ts';
+import { show } from './view.ts';
+
+export function readerOf(rules: Rules): RunReader {
+  return {
+    startOn: rules.startOn,
+    current(key, events) {
+      const { record, stage, isCommittedTask } = preview(rules, key, events);
+      // The attempts of the committed task are not those of a job that has replaced it.
+      const run = record && show(record, isCommittedTask ? key : { ...key, task: () => undefined });
+      if (run === undefined || run.status === 'not-started') return undefined;
+      return { ...run, phase: phaseOf(run, stage, key.nowMs) };
+    },
+    outcomeOf(key, { run, start }) {
+      const record = committedRecord(rules, key);
+      const wanted = run ?? (record && start && runOfStart(record, start));
+      return outcomeOf(record, wanted) ?? wanted ?? (record === undefined ? 0 : latestRun(record));
+    },
+  };
+}
+
+function committedRecord(rules: Rules, key: CurrentKey): JobRecord | undefined {
+  const { record } = loadViewed(key);
+  if (record?.job === undefined || !isRetried(record.job.phase, key.labels)) return record;
+  return apply(record, { type: 'retry', conditions: {} }, rules, { nowMs: key.nowMs }).record;
+}
+
+function preview(rules: Rules, key: CurrentKey, events: readonly Delivery[]) {
+  const { pipeline, nowMs } = key;
+  const committed = committedRecord(rules, key);
+  const known = key.stageOf(committed?.job?.onFailure === undefined ? TASKS.run : TASKS.onFailure);
+  let record = committed;
+  let knownTask = committed?.job?.task;
+  const stageNow = (): TaskStage => (knownTask !== undefined && record?.job?.task === knownTask ? known : 'waiting');
+  for (const one of events) {
+    const input = one.event.type === rules.startOn ? startOf(one, { ...rules, pipeline, nowMs }) : commandOf(one);
+    if (input !== null) record = apply(record, input, rules, { nowMs, stage: stageNow() }).record;
+    // An eager task runs before its start is committed.
+    if (known === 'running') knownTask ??= record?.job?.task;
+  }
+  return { record, stage: stageNow(), isCommittedTask: record?.job?.task === committed?.job?.task };
+}
+
+function phaseOf({ status, dueAtMs, steps }: WorkflowRun, stage: TaskStage, nowMs: number): RunPhase {
+  if (status !== 'running' && status !== 'not-started') return status;
+  if (stage === 'running') return 'running';
+  return (dueAtMs ?? steps.at(-1)?.dueAtMs ?? 0) > nowMs ? 'delayed' : 'waiting';
+}

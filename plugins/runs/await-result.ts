@@ -1,0 +1,125 @@
+/**
+ * The caller's side of `result` (E336). The worker's first response names the run that the key's latest start has led to. The caller
+ * then asks for that one until it has ended, so the wait survives any restart, and no later start can change its result.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { RequestError } from '../../core/hooks/index.ts';
+import { errorOf, propertiesOf } from './errors.ts';
+import type { AwaitedOutcome } from './reader.ts';
+import { type ResultOptions, type RunQueries, WORKER_WAIT_MS } from './run-queries.ts';
+
+/** How long the worker may wait before it responds. The first time is short, because a lost call has to pick its run again. */
+const WAIT_MS = { first: 250, later: 3_600_000 };
+/** Before it asks again, if the worker is away or has not waited. */
+const PAUSE_MS = 250;
+/** The worker's response to a timeout gets this long to arrive. */
+const GRACE_MS = 100;
+const TIMER_MAX_MS = 2 ** 31 - 1;
+
+interface AwaitedKey {
+  readonly key: string;
+  /** The type of its starts. */
+  readonly startOn: string;
+  /** Its last start that the caller has not awaited. Never rejects. */
+  readonly storing: Promise<void> | undefined;
+}
+
+export async function awaitResult(
+  queries: RunQueries,
+  { key, startOn, storing }: AwaitedKey,
+  { timeoutMs = Infinity, signal }: ResultOptions,
+): Promise<unknown> {
+  let outcome: AwaitedOutcome | undefined;
+  let leftMs = Math.max(0, timeoutMs);
+  do {
+    const sinceMs = performance.now();
+    const waitMs = Math.ceil(Math.min(leftMs, outcome === undefined ? WAIT_MS.first : WAIT_MS.later));
+    // Whatever is left of the time, a run that has ended gives its result.
+    const limitMs = Math.max(leftMs + GRACE_MS, outcome === undefined ? WORKER_WAIT_MS : 0);
+    const asking = async (until?: AbortSignal) => {
+      if (storing !== undefined) await storing;
+      return await queries.outcome(key, outcome?.wanted, { waitMs, signal: until });
+    };
+    const { value, waitedMs = 0 } =
+      (await within(limitMs, signal, asking).catch((error: unknown) => unlessAway(queries, error))) ?? {};
+    const isEarly = (value === undefined || (value.status === 'open' && outcome !== undefined)) && waitedMs < waitMs;
+    if (isEarly && performance.now() - sinceMs < leftMs) await pause(Math.min(PAUSE_MS, leftMs));
+    outcome = value ?? outcome;
+    leftMs -= Math.max(waitedMs, performance.now() - sinceMs);
+  } while ((outcome === undefined || outcome.status === 'open') && leftMs > 0);
+  if (outcome === undefined || outcome.status === 'open')
+    throw await timeoutError(queries, key, timeoutMs, outcome !== undefined);
+  if (outcome.status === 'missing') throw await missingError(queries, key, startOn);
+  if (outcome.status === 'done') return outcome.value;
+  const error = new RequestError(outcome.status, `${queries.nameOf(key)} is ${outcome.status}: ${outcome.error}`);
+  throw outcome.status === 'failed' ? Object.assign(error, { cause: causeOf(outcome) }) : error;
+}
+
+/** Ends with the signal's reason, or with undefined after `ms`, also if the call does not watch its signal. */
+export function within<Result>(
+  ms: number,
+  signal: AbortSignal | undefined,
+  call: (signal?: AbortSignal) => Promise<Result>,
+): Promise<Result | undefined> {
+  if (signal === undefined && ms > TIMER_MAX_MS) return call();
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const leaving = new AbortController();
+    const end = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', onAbort);
+    };
+    const leave = (): void => {
+      end();
+      leaving.abort(signal?.reason);
+      resolve(undefined);
+    };
+    const onAbort = (): void => {
+      reject(signal?.reason);
+      leave();
+    };
+    const timer = ms > TIMER_MAX_MS ? undefined : setTimeout(leave, ms);
+    signal?.addEventListener('abort', onAbort);
+    call(leaving.signal).then(resolve, reject).finally(end);
+  });
+}
+
+/** @throws the error, unless the worker may come back. A runtime that has closed in this process does not */
+async function unlessAway(queries: RunQueries, error: unknown): Promise<undefined> {
+  const isUnreachable = (one: unknown): boolean =>
+    ['UNREACHABLE', 'CONNECTION_LOST'].includes(String(propertiesOf(one).code));
+  if (isUnreachable(error)) return undefined;
+  if (propertiesOf(error).reason !== 'closed') throw error;
+  const mayReturn = await queries.runtime
+    .statusOf(queries.pipeline)
+    .then(({ state }) => state !== 'closed', isUnreachable);
+  if (!mayReturn) throw error;
+  return undefined;
+}
+
+function causeOf({ error: message = '', failure = { name: 'Error', message }, stack }: AwaitedOutcome): Error {
+  const { step } = failure;
+  return Object.assign(errorOf(failure), step !== undefined && { step }, stack !== undefined && { stack });
+}
+
+/** A start leaves no state if it fails before it reaches the handler, or its workflow has no `version`. */
+async function missingError(queries: RunQueries, key: string, startOn: string): Promise<RangeError> {
+  const refusal = await within(WORKER_WAIT_MS, undefined, () => queries.refusalOf(key, startOn)).catch(() => {});
+  const why = refusal === undefined ? '' : `: its start is among the pipeline's dead letters: ${refusal}`;
+  return new RangeError(`${queries.nameOf(key)} has no run${why}`);
+}
+
+async function timeoutError(
+  queries: RunQueries,
+  key: string,
+  timeoutMs: number,
+  hasResponded: boolean,
+): Promise<RequestError> {
+  // The worker may have gone since.
+  const run = hasResponded
+    ? await within(WORKER_WAIT_MS, undefined, () => queries.run(key)).catch(() => {})
+    : undefined;
+  const why = run?.status === 'held' ? `. It is held: ${run.error}` : hasResponded ? '' : '. No worker has responded';
+  return new RequestError('timeout', `${queries.nameOf(key)} has not ended within ${timeoutMs} ms${why}`);
+}

@@ -1,0 +1,154 @@
+/**
+ * Responds to the queries of a handle, in the worker (E400). The runtime shows it a key with the events that are stored and not handled
+ * yet, so a response reflects them although nothing is handled or written. A `RunReader` knows how a job or a workflow is stored.
+ */
+
+import type { CloudEvent, CurrentKey, Delivery, Reading, StateView } from '../../core/hooks/index.ts';
+import { COMMANDS, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
+import { propertiesOf } from './errors.ts';
+import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
+import { hasEnded, idOf, type RunChange, type RunPhase, type WorkflowRun } from './run-state.ts';
+
+/** Identifies a start. */
+export type StartId = Pick<CloudEvent, 'source' | 'id'> & { readonly redriveof?: unknown };
+
+/** A run by its number, or by a start that has led to it. With neither, it is the run of the key's latest start. */
+export interface WantedRun {
+  readonly run?: number | undefined;
+  readonly start?: StartId | undefined;
+}
+
+export interface RunReader {
+  readonly startOn: string;
+  readonly cancelOn?: string | undefined;
+  /** The run with its `phase`, as it will be once these events are handled. It shows an end only if that is certain. */
+  current(key: CurrentKey, events: readonly Delivery[]): WorkflowRun | undefined;
+  /** From what is committed. A start that the key does not know counts as its latest. @returns only the number of a replaced run */
+  outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
+}
+
+export type RunQuery =
+  | { readonly type: 'run' | 'phase' | 'cancel' }
+  | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
+  | { readonly type: 'changes'; readonly since?: Progress };
+
+/** The response to the query `result`. Pass `wanted` again to wait for the same run. */
+export interface AwaitedOutcome extends RunOutcome {
+  readonly wanted?: WantedRun;
+}
+
+/** What `changes$` compares. */
+interface Progress {
+  /** Of the key's run; -1 without one. */
+  readonly number: number;
+  readonly phase: RunPhase | undefined;
+  /** By step. */
+  readonly attempts: Readonly<Record<string, number>>;
+}
+
+/** The members of a view that let a handle read. */
+export function readsOf(reader: RunReader): Required<Pick<StateView, 'read' | 'statusOf' | 'stopsTasks'>> {
+  return {
+    read: (key, query) => read(reader, key, propertiesOf(query) as RunQuery),
+    statusOf: (key) => reader.current(key, eventsOf(key))?.status,
+    stopsTasks: (event) => isCancel(reader, event),
+  };
+}
+
+function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
+  switch (query.type) {
+    case 'run':
+      return { value: reader.current(key, eventsOf(key)) };
+    case 'phase': {
+      const run = reader.current(key, eventsOf(key));
+      return { value: run && { status: run.status, phase: run.phase } };
+    }
+    case 'result':
+      return readResult(reader, key, query.wanted);
+    case 'cancel': {
+      // Behind a backlog the cancel counts all the same, so the caller need not wait for it.
+      const waits = !key.isBehind && eventsOf(key).some(({ event }) => event.type === COMMANDS.cancel);
+      return { value: null, next: waits ? query : undefined };
+    }
+    case 'changes':
+      return query.since === undefined
+        ? { value: [], next: { type: 'changes', since: progressOf(reader, key) } }
+        : { value: changesSince(reader, key, query.since) };
+    default:
+      throw new RangeError(`a job or a workflow has no query ${JSON.stringify(propertiesOf(query).type)}`);
+  }
+}
+
+/** The first read picks the run, and later ones stay with it, whatever is started meanwhile. */
+function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undefined): Reading {
+  const events = eventsOf(key);
+  const starts = events.map(({ event }) => event).filter(({ type }) => type === reader.startOn);
+  if (asked === undefined && events.some(({ event }) => isCancel(reader, event))) {
+    const { status, error } = reader.current(key, events) ?? {};
+    if (status === 'cancelled') return { value: { status, run: 0, error } satisfies RunOutcome };
+  }
+  const last = starts.at(-1);
+  const wanted = asked ?? { start: last && { source: last.source, id: last.id, redriveof: last.redriveof } };
+  const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
+  if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
+  const outcome = outcomeOf(reader, key, wanted);
+  if (outcome.status === 'open') return stillOpen({ ...outcome, wanted: { run: outcome.run } });
+  const { entry, ...rest } = outcome;
+  return { value: entry === undefined ? rest : { ...rest, value: key.entries.get<RunOutcome>(entry)?.value } };
+}
+
+function outcomeOf(reader: RunReader, key: CurrentKey, wanted: WantedRun): RunOutcome {
+  const found = reader.outcomeOf(key, wanted);
+  return typeof found === 'number' ? (key.entries.get<RunOutcome>(outcomeEntry(found)) ?? lostOutcome(found)) : found;
+}
+
+function stillOpen(value: AwaitedOutcome): Reading {
+  return { value, next: { type: 'result', wanted: value.wanted } satisfies RunQuery };
+}
+
+function progressOf(reader: RunReader, key: CurrentKey): Progress {
+  const run = reader.current(key, []);
+  const attempts = Object.fromEntries(run?.steps.map((step) => [idOf(step), step.attempts ?? 0]) ?? []);
+  return { number: numberOf(reader, key, run), phase: run?.phase, attempts };
+}
+
+function numberOf(reader: RunReader, key: CurrentKey, run: WorkflowRun | undefined): number {
+  return run?.event === undefined ? -1 : outcomeOf(reader, key, { start: run.event }).run;
+}
+
+function changesSince(reader: RunReader, current: CurrentKey, since: Progress): RunChange[] {
+  const { key, entries } = current;
+  const run = reader.current(current, []);
+  const isNew = numberOf(reader, current, run) !== since.number;
+  // A run can end and be replaced in one commit, and is then found only by its outcome.
+  const replaced = isNew ? entries.list<RunOutcome>({ prefix: OUTCOME_PREFIX }).map(({ value }) => value) : [];
+  const isNews = (one: RunOutcome): boolean =>
+    one.run === since.number ? one.status !== since.phase : one.run > since.number;
+  // A refused start hides the run before it, whose end is no news.
+  const ended = (since.number < 0 && since.phase !== undefined ? [] : replaced)
+    .filter(isNews)
+    .sort((a, b) => a.run - b.run);
+  const changes = ended.flatMap(({ status: phase, error, attempt }) =>
+    phase === 'open' || phase === 'missing' ? [] : { key, phase, attempt, error },
+  );
+  if (run?.phase === undefined) return changes;
+  const { phase, steps } = run;
+  if (hasEnded(run) || phase === 'held') {
+    const step = steps.find(({ isHeld }) => isHeld) ?? steps.findLast(({ attempts }) => attempts !== undefined);
+    const change = { key, phase, attempt: step?.attempts, error: run.error };
+    return isNew || phase !== since.phase ? [...changes, change] : changes;
+  }
+  const failed = steps.filter(
+    (step) => step.error !== undefined && (step.attempts ?? 0) > (isNew ? 0 : (since.attempts[idOf(step)] ?? 0)),
+  );
+  return [...changes, ...failed.map(({ attempts: attempt, error }) => ({ key, phase, attempt, error }))];
+}
+
+/** Without the commands for other pipelines of the topic. */
+function eventsOf({ unhandled, pipelineNames }: CurrentKey): readonly Delivery[] {
+  return unhandled.filter((one) => !isCommand(one.event) || isCommandFor(one, pipelineNames));
+}
+
+function isCancel({ cancelOn }: RunReader, { type, withdraws }: CloudEvent): boolean {
+  return type === COMMANDS.cancel || type === cancelOn || withdraws !== undefined;
+}

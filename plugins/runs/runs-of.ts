@@ -1,0 +1,388 @@
+/** `runsOf`: one handle for the runs of a workflow or a job. It only uses the methods that every kind of runtime has. */
+
+import { randomBytes } from 'node:crypto';
+import type { Observable } from 'rxjs';
+import {
+  defineTopic,
+  type StreamChunk,
+  type StreamEnd,
+  type StreamHold,
+  type TopicRef,
+} from '../../core/hooks/index.ts';
+import { awaitResult, within } from './await-result.ts';
+import { COMMANDS, type Conditions } from './commands.ts';
+import type { RunPlugin } from './definition.ts';
+import { propertiesOf } from './errors.ts';
+import { faultInOptions } from './options.ts';
+import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
+import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
+import { PHASES, type RunChange, type RunCounts, type RunPhase, type WorkflowRun } from './run-state.ts';
+
+const ENDS = ['done', 'failed', 'cancelled'] as const;
+const STATUSES: readonly unknown[] = ['running', 'held', ...ENDS];
+const COMMANDS_AT_ONCE = 200;
+const COMMAND_TIMEOUT_MS = 3_600_000;
+/** What a worker can store for a run. The start's event needs some of the room. */
+const START_MAX = { keyChars: 65_536, dataBytes: 4_499_000 };
+
+/** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
+const LABELS_OF_PHASE = {
+  waiting: { status: 'running' },
+  delayed: { status: 'running' },
+  running: { status: 'running' },
+  suspended: { status: 'running' },
+  held: { problem: true },
+  done: { status: 'done' },
+  failed: { status: 'failed' },
+  cancelled: { status: 'cancelled' },
+} as const satisfies Record<RunPhase, object>;
+
+type End = StreamEnd<(typeof ENDS)[number]>;
+
+/** The options of `start`. */
+export interface StartOptions {
+  /** Default: a new key, which sorts by time. */
+  readonly key?: string | undefined;
+  /** The run begins so long after its start was stored. */
+  readonly delayMs?: number | undefined;
+  /** From 1 (first) to 5. Default 3. */
+  readonly priority?: number | undefined;
+  /** For a job: replaces `retry.attempts`. */
+  readonly attempts?: number | undefined;
+  /** For a job: what this start does if the key's job is waiting, delayed or running. Default: the definition's `ifOpen`. */
+  readonly ifOpen?: 'update' | 'reschedule' | 'ignore' | undefined;
+}
+
+/** Selects runs. The status `running` includes those that are waiting, delayed or suspended. */
+export interface RunSelection {
+  readonly prefix?: string | undefined;
+  readonly status?: 'running' | 'held' | 'done' | 'failed' | 'cancelled' | undefined;
+  readonly phase?: RunPhase | undefined;
+}
+
+/** The options of `stream` and `streamResponse`. */
+export interface RunStreamOptions {
+  /** Adds the chunks `held` and `resumed`. Default false. */
+  readonly holds?: boolean | undefined;
+}
+
+/** The options of `cancel`. */
+export interface CancelOptions {
+  /** Spares the runs that are in a step. Default false. */
+  readonly keepRunning?: boolean | undefined;
+}
+
+/**
+ * Returns the handle for the runs of a workflow or a job. It opens nothing.
+ *
+ *     const mails = runsOf(app, mail);
+ *     const { key } = await mails.start({ to: 'ada' });
+ *     await mails.result(key);
+ *
+ * @param names  if its pipeline or topic is not named as `defineApp` would
+ */
+export function runsOf<Data, Result>(
+  runtime: RunsRuntime,
+  definition: RunPlugin<Data, Result>,
+  names: { readonly pipeline?: string; readonly topic?: string } = {},
+): Runs<Data, Result> {
+  if (definition?.runs === undefined)
+    throw new TypeError('runsOf needs a runtime, and what defineJob or defineWorkflow returns');
+  check('runsOf', names, ['pipeline', 'topic']);
+  const { pipeline = definition.name, topic = definition.readsTopic ?? definition.name } = names;
+  return new Runs(runtime, definition, { pipeline, topic });
+}
+
+/** What `runsOf` returns. */
+export class Runs<Data = unknown, Result = unknown> {
+  readonly #runtime: RunsRuntime;
+  readonly #queries: RunQueries;
+  readonly #definition: RunPlugin;
+  readonly #pipeline: string;
+  readonly #topic: string;
+  /** The topic with the schema of `input`, so that `start` rejects invalid data in the caller's process. */
+  readonly #startTopic: TopicRef;
+  /** By key: its last start that is not stored yet. A `result` that is called after it waits for its run. */
+  readonly #storing = new Map<string, Promise<void>>();
+
+  /** @internal Use `runsOf`. */
+  constructor(runtime: RunsRuntime, definition: RunPlugin, { pipeline, topic }: Record<'pipeline' | 'topic', string>) {
+    const input = definition.runs?.input;
+    this.#runtime = runtime;
+    this.#queries = new RunQueries(runtime, { pipeline, topic });
+    this.#definition = definition;
+    this.#pipeline = pipeline;
+    this.#topic = topic;
+    this.#startTopic = input === undefined ? topic : defineTopic(topic, input);
+  }
+
+  /**
+   * Resolves once the start is stored, also while no worker runs.
+   * @throws EventDataError if the data does not match `input`; RangeError if the data or the key is too large to run
+   */
+  async start(
+    ...[data, options = {}]: undefined extends Data
+      ? [data?: Data, options?: StartOptions]
+      : [data: Data, options?: StartOptions]
+  ): Promise<{ readonly key: string }> {
+    const { startOn: type = 'start', runs } = this.#definition;
+    check('start', options, ['key', 'delayMs', 'priority', ...(runs?.isJob ? ['attempts', 'ifOpen'] : [])]);
+    const { key = newKey(), delayMs, priority, attempts, ifOpen } = options;
+    if (priority !== undefined && ![1, 2, 3, 4, 5].includes(priority))
+      throw new RangeError(`start needs a priority from 1 (first) to 5, found ${priority}`);
+    if (ifOpen !== undefined && !['update', 'reschedule', 'ignore'].includes(ifOpen))
+      throw new RangeError(`start needs update, reschedule or ignore for ifOpen, found ${JSON.stringify(ifOpen)}`);
+    checkSizes(key, data);
+    // As numbers, attributes have only 32 bits.
+    const more = {
+      priority,
+      workflowdelayms: delayMs?.toString(),
+      workflowattempts: attempts?.toString(),
+      workflowifopen: ifOpen,
+    };
+    const attributes = Object.fromEntries(Object.entries(more).filter(([, value]) => value !== undefined));
+    const stored = this.#runtime.publish(this.#startTopic, { ...eventOf(key, type, data), ...attributes });
+    if (options.key !== undefined) this.#noteStoring(key, stored);
+    await stored;
+    return { key };
+  }
+
+  #noteStoring(key: string, stored: Promise<void>): void {
+    const forget = (): void => void (this.#storing.get(key) === storing && this.#storing.delete(key));
+    const storing = Promise.resolve(stored).then(forget, forget);
+    this.#storing.set(key, storing);
+  }
+
+  /**
+   * Waits for the run that the key's latest earlier start has led to, also through restarts.
+   * @throws RequestError with `failed` and the run's error as its `cause`, `cancelled` or `timeout`; RangeError if the key has no run
+   */
+  async result(key: string, options: ResultOptions = {}): Promise<Result> {
+    const { timeoutMs, ...others } = { ...options };
+    // `Infinity` is what is left of a deadline that was never set.
+    check('result', timeoutMs === Infinity ? others : options, ['timeoutMs', 'signal']);
+    checkKey(key);
+    const awaited = { key, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
+    // `Result` is the type of what `run` has returned.
+    return (await awaitResult(this.#queries, awaited, options)) as Result;
+  }
+
+  /** The key's run, after each `start`, `cancel` and `retry` that has resolved. Undefined if it has none. */
+  async get(key: string): Promise<WorkflowRun<Result> | undefined> {
+    return (await this.#queries.run(key)) as WorkflowRun<Result> | undefined;
+  }
+
+  /** Emits what `get` returns, and then each change. */
+  get$(key: string): Observable<WorkflowRun<Result> | undefined> {
+    return this.#queries.run$(key) as Observable<WorkflowRun<Result> | undefined>;
+  }
+
+  /** Emits from now on, for all keys: when an attempt fails, and when a run is held or ends. It misses what happens while it reconnects. */
+  get changes$(): Observable<RunChange> {
+    return this.#queries.changes$();
+  }
+
+  /** Stores an event for the run's `waitFor`. */
+  async send(key: string, type: string, data?: unknown): Promise<void> {
+    await this.#runtime.publish(this.#topic, eventOf(key, type, data));
+  }
+
+  /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
+  cancel(key: string, options?: CancelOptions): Promise<void>;
+  /** Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones, and failed ones without a `version`. @returns how many */
+  cancel(which: RunSelection & CancelOptions, options?: CancelOptions): Promise<number>;
+  async cancel(which: string | (RunSelection & CancelOptions), options: CancelOptions = {}): Promise<unknown> {
+    check('cancel', options, ['keepRunning']);
+    if (typeof which !== 'string') {
+      checkSelection('cancel', which, ['keepRunning']);
+      // A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs.
+      const usual = ['held', 'running', ...(this.#definition.runs?.isJob ? [] : ['failed'])];
+      return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, usual);
+    }
+    const to = { pipeline: this.#pipeline };
+    await this.send(which, COMMANDS.cancel, { ...options, to });
+    const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, { ...options, unless: to }, signal);
+    await within(2 * WORKER_WAIT_MS, undefined, notify).catch((error: unknown) => {
+      // There is no such pipeline. After any other error, the stored cancel still counts.
+      if (propertiesOf(error).name === 'RangeError') throw error;
+    });
+    return undefined;
+  }
+
+  /**
+   * Continues held runs and failed jobs, as `retryRun` does.
+   * @returns how many
+   * @throws RangeError if you name a key that has nothing to retry
+   */
+  async retry(which: string | RunSelection): Promise<number> {
+    if (typeof which !== 'string') {
+      checkSelection('retry', which, []);
+      return await this.#commandAll(COMMANDS.retry, which, ['failed', 'held']);
+    }
+    if (await this.#queries.request(which, COMMANDS.retry, {})) return 1;
+    const run = await this.get(which);
+    if (run && isShownRefusal(run)) throw new RangeError(`${this.#queries.nameOf(which)} ${REDRIVE_ADVICE}`);
+    throw new RangeError(
+      `${this.#queries.nameOf(which)} ${run ? `is ${run.status}: you can only retry a held run or a failed job` : 'has no run'}`,
+    );
+  }
+
+  /** In the order of their keys, a page at a time. */
+  async *list(
+    which: RunSelection & { readonly after?: string | undefined } = {},
+  ): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun<Result> }> {
+    checkSelection('list', which, ['after']);
+    yield* this.#select('run', which) as AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
+  }
+
+  /** Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog. */
+  counts(): Promise<RunCounts>;
+  /** Counts the runs in each phase. For a workflow, it reads the open runs. */
+  counts(options: { readonly by: 'phase' }): Promise<Readonly<Record<RunPhase, number>>>;
+  async counts(options?: { readonly by: 'phase' }): Promise<RunCounts> {
+    const { by } = propertiesOf(options);
+    if (by !== undefined && by !== 'phase') throw new RangeError(`counts can count by phase, found ${String(by)}`);
+    const counts = await this.#countWork();
+    // A job is one piece of work.
+    if (by === undefined || this.#definition.runs?.isJob) return { ...counts, ...(by && { suspended: 0 }) };
+    const byPhase = { ...counts, waiting: 0, delayed: 0, running: 0, suspended: 0 };
+    for await (const { run } of this.#select('phase', { status: 'running' })) byPhase[phaseOf(run)] += 1;
+    return byPhase;
+  }
+
+  async #countWork(): Promise<RunCounts> {
+    const [{ work, tasks, running: events = 0 }, { held = 0, done = 0, failed = 0, cancelled = 0 }] = await Promise.all(
+      [this.#runtime.statusOf(this.#pipeline), this.#runtime.countStates(this.#pipeline, { by: 'status' })],
+    );
+    const { waiting = 0, delayed = 0, running = 0, uncountedPartitions } = work ?? {};
+    // A job runs only in its task. `work` also has the events around it, and the work of other processes.
+    const between = this.#definition.runs?.isJob ? Math.max(0, Math.min(events, running - (tasks?.running ?? 0))) : 0;
+    const counts = { waiting: waiting + between, delayed, running: running - between, held, done, failed, cancelled };
+    return uncountedPartitions === undefined ? counts : { ...counts, uncountedPartitions };
+  }
+
+  /** No step starts until `resume`, also after a restart. Starts, cancels and reads continue. */
+  async pause(): Promise<void> {
+    await this.#runtime.pause(this.#pipeline, { only: 'tasks' });
+  }
+
+  /** Ends a pause. */
+  async resume(): Promise<void> {
+    await this.#runtime.resume(this.#pipeline);
+  }
+
+  /** Emits what the run's steps `write`, from its start, and last its status. Then it completes. */
+  stream<Chunk = unknown>(key: string): Observable<StreamChunk<Chunk> | End>;
+  /** With `holds`, it also says when the run is held, and when it continues. */
+  stream<Chunk = unknown>(key: string, options: RunStreamOptions): Observable<StreamChunk<Chunk> | StreamHold | End>;
+  stream(key: string, options?: RunStreamOptions): Observable<unknown> {
+    return this.#runtime.stream(this.#pipeline, key, streamOptionsOf(options));
+  }
+
+  /** The same as server-sent events. After the end, `EventSource` stops asking. Check first that the user may read this key. */
+  streamResponse(key: string, request: Request, options?: RunStreamOptions): Response {
+    return this.#runtime.streamResponse(this.#pipeline, key, request, streamOptionsOf(options));
+  }
+
+  async *#select(
+    shown: 'run' | 'phase',
+    { status, phase, ...range }: RunSelection,
+  ): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun }> {
+    const where = (status && { status }) ?? (phase && LABELS_OF_PHASE[phase]);
+    for await (const one of this.#queries.runs(shown, { ...range, where }))
+      if (phase === undefined || phaseOf(one.run) === phase) yield one;
+  }
+
+  /** @param usual  the statuses that it looks at, unless the selection has a status or a phase */
+  async #commandAll(type: string, which: RunSelection & CancelOptions, usual: readonly string[]): Promise<number> {
+    const ends = await this.#runtime.catchUp(this.#pipeline);
+    const commands: (readonly [key: string, Conditions])[] = [];
+    let count = 0;
+    const flush = async (): Promise<void> => {
+      const send = ([key, conditions]: (typeof commands)[number]) =>
+        this.#queries.request(key, type, { ...conditions, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
+      count += (await Promise.all(commands.splice(0).map(send))).filter(Boolean).length;
+    };
+    for await (const command of this.#commandsFor(type, which, usual))
+      if (commands.push(command) === COMMANDS_AT_ONCE) await flush();
+    await flush();
+    return count;
+  }
+
+  /** The selected keys. Each run checks its conditions again when it gets the command. */
+  async *#commandsFor(
+    type: string,
+    { prefix, status, phase, keepRunning }: RunSelection & CancelOptions,
+    usual: readonly string[],
+  ): AsyncIterable<readonly [key: string, Conditions]> {
+    if (phase !== undefined) {
+      for await (const { key, run } of this.#select('phase', { prefix, status, phase }))
+        yield [key, { status: run.status, keepRunning: keepRunning || (phase !== 'running' && phase !== 'held') }];
+      return;
+    }
+    // Unless you name their status, runs that have given up on purpose are not retried.
+    const labels = type === COMMANDS.retry && status === undefined && { problem: true };
+    for (const one of status === undefined ? usual : [status]) {
+      const keys = this.#runtime.states(this.#pipeline, { prefix, where: { status: one, ...labels }, raw: true });
+      for await (const { key } of keys) yield [key, { status, keepRunning }];
+    }
+  }
+}
+
+function phaseOf({ status, phase }: WorkflowRun): RunPhase {
+  if (phase !== undefined) return phase;
+  if (status !== 'running' && status !== 'not-started') return status;
+  throw new RangeError("the worker's release does not know the phases of open runs: select them by status");
+}
+
+/** `stream` may be passed to `map`, which gives it an index. An older worker refuses `holds` even if it is false. */
+function streamOptionsOf(options: RunStreamOptions | undefined) {
+  if (typeof options === 'object') check('stream', options, ['holds']);
+  return { untilStatus: ENDS, ...(options?.holds === true && { holds: true }) };
+}
+
+function checkSizes(key: string, data: unknown): void {
+  checkKey(key);
+  if (key.length > START_MAX.keyChars)
+    throw new RangeError(`start needs a key of up to ${START_MAX.keyChars} characters, found ${key.length}`);
+  const bytes = bytesOf(data);
+  if (bytes > START_MAX.dataBytes)
+    throw new RangeError(
+      `start needs data of up to ${START_MAX.dataBytes} bytes as JSON, found ${bytes}: store it elsewhere, and pass its address`,
+    );
+}
+
+function bytesOf(data: unknown): number {
+  try {
+    return Buffer.byteLength(JSON.stringify(data) ?? '');
+  } catch {
+    // `publish` says what is wrong with it, unless the schema of `input` turns it into JSON.
+    return 0;
+  }
+}
+
+function check(method: string, options: unknown, known: readonly string[]): void {
+  const fault = faultInOptions(options, known);
+  if (fault !== null) throw new TypeError(`${method} ${fault}`);
+}
+
+/** A misspelled filter would select everything. */
+function checkSelection(method: string, which: RunSelection, more: readonly string[]): void {
+  if (typeof which !== 'object' || which === null || Array.isArray(which))
+    throw new TypeError(`${method} needs ${method === 'list' ? '' : 'a key, or '}{ prefix, status, phase }`);
+  check(method, which, ['prefix', 'status', 'phase', ...more]);
+  if (which.phase !== undefined && !PHASES.includes(which.phase))
+    throw new RangeError(`${method} has no phase ${which.phase}: use ${PHASES.join(', ')}`);
+  if (which.status !== undefined && !STATUSES.includes(which.status))
+    throw new RangeError(
+      `${method} has no status ${which.status}: use ${STATUSES.join(', ')}. For runs that are waiting or delayed, use phase`,
+    );
+}
+
+let lastKeyTime = 0;
+
+/** It has no slash, which would make it a tenant's. */
+function newKey(): string {
+  lastKeyTime = Math.max(lastKeyTime + 1, 1000 * Date.now());
+  return `${lastKeyTime.toString(36).padStart(11, '0')}-${randomBytes(6).toString('hex')}`;
+}

@@ -1,0 +1,116 @@
+/** What a handle reads of a workflow's key. It cannot call `run`, so it previews only what an unhandled start or cancel is sure to do. */
+
+import type { CurrentKey, Delivery } from '../../core/hooks/index.ts';
+import { COMMANDS, type Conditions, cancelText, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
+import { propertiesOf } from '../runs/errors.ts';
+import { identityOf, runIdOf } from '../runs/ids.ts';
+import type { RunReader, WantedRun } from '../runs/reader.ts';
+import { isShownRefusal, refusalText } from '../runs/refused-start.ts';
+import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
+import { isFailedForNow } from './commands.ts';
+import type { Workflow } from './replay.ts';
+import { outcomeOf } from './results.ts';
+import { isRetried } from './retry.ts';
+import { type Run, type RunHead, type StoredStart, taskNameOf } from './run.ts';
+import { isHead, RUN_VIEW } from './view.ts';
+
+type Definition = Pick<Workflow, 'name' | 'startOn' | 'cancelOn' | 'version' | 'restart'>;
+
+/** A run with several open steps has the first of their phases. */
+const PHASES_OF_STEPS = ['running', 'waiting', 'delayed', 'suspended'] as const;
+
+export function readerOf(workflow: Definition): RunReader {
+  return {
+    startOn: workflow.startOn,
+    cancelOn: workflow.cancelOn,
+    current(key, events) {
+      const run = events.reduce((before, one) => preview(workflow, key, before, one), committedRun(key));
+      return run && { ...run, phase: phaseOf(run, key) };
+    },
+    outcomeOf: committedOutcome,
+  };
+}
+
+function committedRun(key: CurrentKey): WorkflowRun | undefined {
+  // The runtime has checked the state with `RUN_SCHEMA`.
+  const run = key.state === undefined ? undefined : (RUN_VIEW.show(key.state, key) as WorkflowRun);
+  return run?.status === 'not-started' ? undefined : run;
+}
+
+function preview(
+  workflow: Definition,
+  key: CurrentKey,
+  run: WorkflowRun | undefined,
+  delivery: Delivery,
+): WorkflowRun | undefined {
+  const { type, data } = delivery.event;
+  if (type === workflow.startOn) {
+    const replaces = workflow.restart && run && hasEnded(run) && runOfStart(key, delivery.event) === undefined;
+    return run === undefined || isShownRefusal(run) || replaces ? newRun(workflow, key, delivery) : run;
+  }
+  if (run === undefined || isShownRefusal(run)) return run;
+  if (type === workflow.cancelOn) return cancelled(run, cancelText(type));
+  const { status, keepRunning, ends }: Conditions = propertiesOf(data);
+  // A cancel with conditions may spare the run.
+  const isPlain = type === COMMANDS.cancel && status === undefined && ends === undefined;
+  return isPlain && !(keepRunning && phaseOf(run, key) === 'running') ? cancelled(run, cancelText(undefined)) : run;
+}
+
+function newRun({ name, version }: Definition, { pipeline, nowMs }: CurrentKey, start: Delivery): WorkflowRun {
+  const { event } = start;
+  const startedAtMs = storedAtMsOf(start, nowMs);
+  const dueAtMs = Math.ceil(startedAtMs + Number(event.workflowdelayms));
+  const begun = { id: runIdOf(pipeline, start), event, startedAtMs, ...(dueAtMs > nowMs && { dueAtMs }) };
+  return { workflow: name, status: 'running', version, ...begun, steps: [], early: [], callers: [] };
+}
+
+/** An open run ends only after its undo, and a cancel can come too late. So this shows it as being cancelled. */
+function cancelled(run: WorkflowRun, why: string): WorkflowRun {
+  if (hasEnded(run) && isFailedForNow(run)) return { ...run, status: 'cancelled', error: `${run.error}; then ${why}` };
+  if (hasEnded(run) || run.undoing !== undefined) return run;
+  return { ...run, status: 'running', undoing: 'cancelled', error: why, stack: undefined, dueAtMs: undefined };
+}
+
+function phaseOf(run: WorkflowRun, key: CurrentKey): RunPhase {
+  const { status, id, dueAtMs, steps } = run;
+  if (status !== 'running') return status === 'not-started' ? 'waiting' : status;
+  // Without a `version`, a run that waits for a redrive keeps its status.
+  if (isHead(key.state) && key.state.id === id && key.state.stuck && run.undoing === key.state.undoing) return 'held';
+  if (dueAtMs !== undefined) return dueAtMs > key.nowMs ? 'delayed' : 'waiting';
+  const phases = steps.map((step) => phaseOfStep(step, key));
+  const phase = PHASES_OF_STEPS.find((one) => phases.includes(one)) ?? 'waiting';
+  // A cancel ends the waits of `run`.
+  return run.undoing !== undefined && steps.every(({ undo }) => undo === undefined) && phase !== 'running'
+    ? 'waiting'
+    : phase;
+}
+
+function phaseOfStep(step: StepRecord, key: CurrentKey): RunPhase | undefined {
+  const { status, dueAtMs = 0 } = step.undo ?? step;
+  if (status !== 'pending') return undefined;
+  if (step.kind !== undefined && step.undo === undefined) return 'suspended';
+  if (key.stageOf(taskNameOf(step)) === 'running') return 'running';
+  return dueAtMs > key.nowMs ? 'delayed' : 'waiting';
+}
+
+function committedOutcome(key: CurrentKey, wanted: WantedRun): RunOutcome | number {
+  const { state, entries } = key;
+  if (state === undefined) return { status: 'missing', run: 0 };
+  // Up to data format 6, the state was the whole run.
+  const stored = state as RunHead | WorkflowRun;
+  const head = isHead(stored) ? stored : ({ ...stored, number: 0 } as unknown as RunHead);
+  const next = entries.get<Run['extras']['next']>('next');
+  const known = wanted.run ?? (wanted.start && runOfStart(key, wanted.start));
+  const number = known ?? next?.number ?? head.number ?? 0;
+  if (known === undefined && head.deadStart !== undefined)
+    return { status: 'failed', run: number, error: refusalText(head.deadStart) };
+  if (number === (head.number ?? 0) && isRetried(stored, key.labels)) return { status: 'open', run: number };
+  const result = isHead(stored) ? entries.get<Run['result']>('result') : { value: stored.result };
+  return outcomeOf({ head, extras: { next }, result }, number) ?? number;
+}
+
+function runOfStart({ state, entries }: CurrentKey, start: NonNullable<WantedRun['start']>): number | undefined {
+  const [id, first] = [identityOf(start), entries.get<StoredStart>('start')?.event];
+  if (isHead(state) && first !== undefined && identityOf(first) === id) return state.number ?? 0;
+  return entries.get<Run['extras']['starts']>('starts')?.findLast(([known]) => known === id)?.[2];
+}
