@@ -33,6 +33,7 @@ import {
   type TypedResult,
   withTopic,
 } from './typed-handler.ts';
+import type { ZnodeReader } from './znode-definition.ts';
 
 /** A plugin: a name, and a function that taps hooks. */
 export interface Plugin {
@@ -178,7 +179,7 @@ export interface HandlerDefinition<
   readonly tasks?: HasTasks;
   create(
     options: Options,
-    context: HandlerContext,
+    context: HandlerContext & ZnodeReader,
   ): Maybe<
     TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, Access> &
       TaskMethods<NoInfer<HasTasks>, State, OfTask, TaskResult, TaskData, Access>
@@ -275,7 +276,9 @@ export function defineHandler<
   const recipe = {
     ...recipeOf<Options, Handler>(definition, (options, context) => {
       // `withTopic` validates the events against their type, and the runtime checks every result.
-      const made = definition.create(options, { watch: noWatch, ...context }) as Handler | Promise<Handler>;
+      const made = definition.create(options, { ...NO_ZNODES, ...context } as HandlerContext & ZnodeReader) as
+        | Handler
+        | Promise<Handler>;
       return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
     }),
     concurrency,
@@ -339,9 +342,12 @@ function hintFor(name: string, known: readonly string[]): string {
   return `it takes ${known.join(', ')}. Other settings belong in the pipeline's configuration`;
 }
 
-function noWatch(): never {
-  throw new Error('watch needs the runtime with its ensemble');
-}
+const NO_ZNODES: ZnodeReader = {
+  get: () => Promise.reject(new Error('get needs the runtime with its ensemble')),
+  watch() {
+    throw new Error('watch needs the runtime with its ensemble');
+  },
+};
 
 function recipeOf<Options, Step>(
   { options: schema }: StepDefinition<Options>,

@@ -210,3 +210,4 @@ export type {
   WatchedZnode,
 } from './tree-access.ts';
 export type { HandlingOf, TypedHandler, TypedResult } from './typed-handler.ts';
+export { defineZnode, type ZnodeDefinition, type ZnodeReader } from './znode-definition.ts';

@@ -21,6 +21,7 @@ import type { KeyDeclarations } from './key-access.ts';
 import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
+import type { ZnodeSource } from './znode-definition.ts';
 
 /** The time for plugins. In tests it is virtual, so use it instead of `Date.now` and `setTimeout`. */
 export interface Clock {
@@ -90,6 +91,8 @@ export interface StepContext {
   readonly tree?: TreeAccess;
   /** See `HandlerContext`. Absent when pipelines run without an ensemble. */
   readonly watch?: WatchZnode;
+  /** @internal What a handler's `get` reads. */
+  readonly znodeSource?: ZnodeSource | undefined;
   /** For handlers: keeps a cache of yours within the memory budget of its thread. Absent for other steps. */
   readonly cache?: CacheAccount;
   /** @internal Counts what a propagator holds towards the memory budget. */

@@ -30,7 +30,7 @@ export type Frozen<Value> = Value extends string | number | boolean | { toJSON()
     : Value;
 
 /** If a schema declares no input type, its output type is used. */
-type Accepted<Input, Output> = Frozen<unknown extends Input ? Output : Input>;
+export type Accepted<Input, Output> = Frozen<unknown extends Input ? Output : Input>;
 
 /** An event whose `data` has a type. */
 export type TypedEvent<Data> = unknown extends Data ? CloudEvent : CloudEvent & { readonly data: Data };
@@ -90,7 +90,7 @@ export function isTopicDefinition(value: unknown): value is TopicDefinition {
 }
 
 /** ArkType's schemas are functions. */
-function isSchema(value: unknown): boolean {
+export function isSchema(value: unknown): boolean {
   return typeof propertiesOf(propertiesOf(value)['~standard']).validate === 'function';
 }
 
@@ -185,7 +185,7 @@ function writeValue(topic: string, schema: StandardSchema, root: string, value: 
 
 const ISSUES_MAX = 10;
 
-function faultsOf(root: string, issues: readonly StandardIssue[]): readonly string[] {
+export function faultsOf(root: string, issues: readonly StandardIssue[]): readonly string[] {
   return Array.from(issues.slice(0, ISSUES_MAX), ({ path = [], message }) => {
     const names = Array.from(path, (part) => String(typeof part === 'object' ? part.key : part));
     return `${[root, ...names].join('.')}: ${message}`;

@@ -28,6 +28,7 @@ import {
   writeEvent,
   writeReply,
 } from './topic-definition.ts';
+import type { ZnodeReader } from './znode-definition.ts';
 
 interface Emitting {
   readonly events?:
@@ -84,7 +85,10 @@ export interface TypedHandler<
 
 interface TypedTaskMethods<State, OfTask, TaskResult, TaskData, Access> {
   /** Runs a task beside its key, at least once, if the definition has `tasks: true`. It returns JSON. */
-  runTask?(task: Task<TaskData>, context: TaskContext<State>): TaskResult | Promise<TaskResult>;
+  runTask?(
+    task: Task<TaskData>,
+    context: TaskContext<State> & Pick<ZnodeReader, 'get'>,
+  ): TaskResult | Promise<TaskResult>;
   /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
   onTask?(outcome: TaskOutcome<TaskResult, TaskData>, handling: Handling<State> & Access): Returned<OfTask>;
 }

@@ -2,7 +2,7 @@
 
 import type { CloudEvent, HandlerContext, PluginLog, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
 import { marked, taskOf } from '../runs/attempts.ts';
-import type { StepContext } from '../runs/context.ts';
+import type { StepContext, WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
 import { asStored, check, copyOf, readOutput } from '../runs/values.ts';
@@ -17,7 +17,7 @@ import type { Rules } from './turn.ts';
 export interface JobDefinition extends Rules {
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
-  run(event: CloudEvent, context: StepContext & { readonly key: string; readonly log: PluginLog }): unknown;
+  run(event: CloudEvent, context: WithGet<StepContext> & { readonly key: string; readonly log: PluginLog }): unknown;
   onFailure(error: Error, event: CloudEvent, call: StepContext): unknown;
 }
 
@@ -25,7 +25,7 @@ export interface Attempt {
   readonly definition: JobDefinition;
   readonly key: string;
   readonly job: Job;
-  readonly task: TaskContext;
+  readonly task: WithGet<TaskContext>;
   readonly context: Pick<HandlerContext, 'clock' | 'log'>;
   readonly warn: Warn;
   /** When the handler was created. An older job may have passed another `input` schema. */
@@ -77,8 +77,9 @@ export async function callOnFailure(attempt: Attempt): Promise<undefined> {
 }
 
 /** @param earlier  the attempts of the tasks before this one */
-function contextOf({ attempt, signal, write, checkpoint, resumed }: TaskContext, id: string, earlier = 0): StepContext {
-  return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed };
+function contextOf(task: WithGet<TaskContext>, id: string, earlier = 0): WithGet<StepContext> {
+  const { attempt, signal, write, checkpoint, resumed, get } = task;
+  return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed, get };
 }
 
 function logOf(key: string, { log }: Attempt['context']): PluginLog {

@@ -8,7 +8,7 @@ import {
   type TopicRef,
   warnOfUnknownOptions,
 } from '../../core/hooks/index.ts';
-import type { StepContext, Stored } from '../runs/context.ts';
+import type { StepContext, Stored, WithGet } from '../runs/context.ts';
 import {
   COMMON_OPTIONS,
   faultInKeepMs,
@@ -64,9 +64,14 @@ export interface JobSettings<Topic extends TopicRef = string, Options = undefine
 
 /** The argument of `defineJob`. */
 export interface JobOptions<Topic extends TopicRef = string, Options = undefined, Input = undefined, Result = unknown>
-  extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs'> {
+  extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs' | 'run'> {
   /** How long an ended job is kept, or that time for each outcome. A cancelled job counts as `done`. Default: a week. */
   readonly keepMs?: number | { readonly done?: number | undefined; readonly failed?: number | undefined };
+  /** Ordinary code, which runs at least once, and returns JSON. Its context's `get` reads live configuration. */
+  run(
+    event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
+    context: WithGet<JobContext<NoInfer<Options>>>,
+  ): Result | PromiseLike<Result>;
 }
 
 /**

@@ -15,6 +15,7 @@ import {
 } from '../../core/hooks/index.ts';
 import { skipped } from '../runs/attempts.ts';
 import { COMMANDS, cancelText, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
+import type { WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
 import { dropOutcomes, keepOutcome, lostOutcome, OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
 import { catchRejections } from '../runs/scope.ts';
@@ -130,7 +131,7 @@ export class JobHandler {
     return await this.#apply(call, { type: 'look' });
   }
 
-  async runTask({ key, name, data }: Task<TaskData>, task: TaskContext): Promise<unknown> {
+  async runTask({ key, name, data }: Task<TaskData>, task: WithGet<TaskContext>): Promise<unknown> {
     const { record } = loadNow(task) ?? (await load(task, 'without result'));
     const changed = this.#changes.get(`${data.ref}/${key}`);
     const job = changed !== undefined && changed.order > (record?.order ?? 0) ? copyOf(changed.job) : record?.job;

@@ -1,6 +1,6 @@
 /** What an attempt of a step or a job gets, and how it is retried. */
 
-import type { TaskContext } from '../../core/hooks/index.ts';
+import type { TaskContext, ZnodeReader } from '../../core/hooks/index.ts';
 
 /** A value after a trip through JSON: a `Date` becomes a string. */
 export type Stored<Value> = Value extends { toJSON(): infer Json }
@@ -23,6 +23,9 @@ export interface StepCall {
 
 /** What a step gets for one attempt, with its stream and its checkpoint. */
 export interface StepContext extends StepCall, Pick<TaskContext, 'write' | 'checkpoint' | 'resumed'> {}
+
+/** What the runtime adds to the context of a task, and so of a job and a step. */
+export type WithGet<Context> = Context & Pick<ZnodeReader, 'get'>;
 
 /** How a step and its undo are retried. */
 export interface StepRetry {

@@ -1,7 +1,7 @@
 /** What a workflow's `run` gets: the types of its functions, and the error that a failed step throws. */
 
 import type { CloudEvent, EventInitOf, PluginLog, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
-import type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
+import type { StepCall, StepContext, StepRetry, Stored, WithGet } from '../runs/context.ts';
 
 /** The options of `step`. */
 export interface StepOptions<Result = unknown> extends StepRetry {
@@ -103,7 +103,23 @@ export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>>
   [Name in keyof Branches]: { readonly winner: Name; readonly value: Awaited<ReturnType<Branches[Name]>> };
 }[keyof Branches];
 
-/** The second argument of `run`. */
+/** The second argument of `run`: a `FullContext` whose steps and undos can read live configuration with `get`. */
+export interface LiveContext<Options = undefined> extends FullContext<Options> {
+  /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
+  step<Result>(
+    name: string,
+    action: (call: WithGet<StepContext>) => Result | PromiseLike<Result>,
+    options?: Omit<StepOptions, 'undo'> & {
+      /** See `StepOptions`. */
+      undo?(
+        result: Stored<NoInfer<Result>> | undefined,
+        call: WithGet<StepCall> & { readonly stepId: string },
+      ): unknown;
+    },
+  ): Promise<Stored<Result>>;
+}
+
+/** All functions of `run`. */
 export interface FullContext<Options = undefined> extends RunContext<Options> {
   /** The workflow's `version` when this run began, or 0. */
   readonly version: number;

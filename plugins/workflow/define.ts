@@ -22,13 +22,13 @@ import {
 } from '../runs/definition.ts';
 import { readsOf } from '../runs/reader.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
-import type { FullContext, RunContext, WorkflowContext } from './context.ts';
+import type { FullContext, LiveContext, RunContext, WorkflowContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
 import { readerOf } from './reader.ts';
 import type { Workflow } from './replay.ts';
 import { RUN_VIEW } from './view.ts';
 
-/** The argument of `defineWorkflow`. */
+/** A definition whose `run` needs no more than a `FullContext`. */
 export interface WorkflowSettings<
   Topic extends TopicRef = string,
   Options = undefined,
@@ -43,6 +43,17 @@ export interface WorkflowSettings<
   readonly restart?: boolean;
   /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
   run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, context: FullContext<NoInfer<Options>>): Promise<Result>;
+}
+
+/** The argument of `defineWorkflow`. */
+export interface WorkflowOptions<
+  Topic extends TopicRef = string,
+  Options = undefined,
+  Input = undefined,
+  Result = unknown,
+> extends Omit<WorkflowSettings<Topic, Options, Input, Result>, 'run'> {
+  /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
+  run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, context: LiveContext<NoInfer<Options>>): Promise<Result>;
 }
 
 /** A definition whose `run` needs no more than a `RunContext`. A test can call it with its own `WorkflowContext`. */
@@ -75,7 +86,7 @@ export function defineWorkflow<
   Options = undefined,
   Input extends StandardSchema | undefined = undefined,
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
->(definition: WorkflowSettings<Topic, Options, Input, Result>): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
+>(definition: WorkflowOptions<Topic, Options, Input, Result>): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
   const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
   const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);

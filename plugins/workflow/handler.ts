@@ -21,6 +21,7 @@ import {
 } from '../../core/hooks/index.ts';
 import { skipped } from '../runs/attempts.ts';
 import { COMMANDS, type Conditions, cancelText, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
+import type { WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { noteRefusal, showsRefusal } from '../runs/refused-start.ts';
 import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
@@ -136,7 +137,7 @@ export class WorkflowHandler {
     });
   }
 
-  async runTask({ key, data }: Task<TaskData>, task: TaskContext): Promise<unknown> {
+  async runTask({ key, data }: Task<TaskData>, task: WithGet<TaskContext>): Promise<unknown> {
     const { signal, attempt, entries } = task;
     const state = stateIn(task);
     if (state?.status !== 'running' || 'steps' in state) throw skipped('its run is gone');

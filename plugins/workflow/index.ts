@@ -26,6 +26,7 @@ export {
 export {
   type CallOptions,
   type FullContext,
+  type LiveContext,
   type RaceResult,
   type RunContext,
   StepError,
@@ -33,5 +34,5 @@ export {
   type WaitOptions,
   type WorkflowContext,
 } from './context.ts';
-export { defineWorkflow, type WorkflowDefinition, type WorkflowSettings } from './define.ts';
+export { defineWorkflow, type WorkflowDefinition, type WorkflowOptions, type WorkflowSettings } from './define.ts';
 export { retryRun } from './retry.ts';

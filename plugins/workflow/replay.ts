@@ -15,7 +15,7 @@ import { faultInName } from '../runs/options.ts';
 import { idOf, labelOf, type StepName } from '../runs/run-state.ts';
 import { type Branch, noteAwake, scopes, type Warn } from '../runs/scope.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../runs/values.ts';
-import type { FullContext } from './context.ts';
+import type { LiveContext } from './context.ts';
 import { AwaitedPromise, PromiseUse } from './old-rules/awaited.ts';
 import { OpenWaits } from './open-waits.ts';
 import { byOrder, RUN_MAX, type Run, type StoredStep } from './run.ts';
@@ -34,7 +34,7 @@ export interface Workflow {
   readonly version?: number | undefined;
   readonly restart?: boolean | undefined;
   readonly onFailure?: ((error: Error, event: CloudEvent, call: StepCall) => unknown) | undefined;
-  run(event: CloudEvent, context: Omit<FullContext, 'options'>): unknown;
+  run(event: CloudEvent, context: Omit<LiveContext, 'options'>): unknown;
 }
 
 export interface RunServices {

@@ -12,7 +12,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { TaskContext, TaskOutcome } from '../../core/hooks/index.ts';
 import { DECLARED, marked, SKIPPED, skipped, taskOf } from '../runs/attempts.ts';
-import type { StepContext } from '../runs/context.ts';
+import type { StepContext, WithGet } from '../runs/context.ts';
 import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../runs/errors.ts';
 import { faultInOptions, RETRY_OPTIONS } from '../runs/options.ts';
 import { labelOf } from '../runs/run-state.ts';
@@ -27,7 +27,7 @@ const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel', 'limiter'];
 /** What an HTTP header carries unchanged. */
 const HEADER_VALUE = /^[\t\x20-\x7e\x80-\xff]*(?<![\t ])$/;
 
-type Action = (context: StepContext) => unknown;
+type Action = (context: WithGet<StepContext>) => unknown;
 
 export function step(replay: Replay, name: string, action: Action, options: StepOptions = {}): Promise<never> {
   const fault =
@@ -66,7 +66,7 @@ export class Step extends Request {
   }
 
   /** @param isLast  whether the run has ended meanwhile, and waits only for this attempt */
-  async attempt(record: StoredStep, task: TaskContext, isLast: () => boolean): Promise<unknown> {
+  async attempt(record: StoredStep, task: WithGet<TaskContext>, isLast: () => boolean): Promise<unknown> {
     const { warn } = this.replay.services;
     const label = labelOf(record);
     try {
@@ -84,7 +84,7 @@ export class Step extends Request {
   }
 
   /** @returns the events that the undo has emitted */
-  async undo(record: StoredStep, task: TaskContext): Promise<unknown> {
+  async undo(record: StoredStep, task: WithGet<TaskContext>): Promise<unknown> {
     const { warn } = this.replay.services;
     const inside = `the undo of ${labelOf(record)}`;
     const stepId = record.kind === 'call' ? callIdOf(this.replay.run.head, record) : this.#idOf(record, 'step');
@@ -110,10 +110,11 @@ export class Step extends Request {
     return this.#caller.runInAsyncScope(() => scopes.run(scope, async () => await act()));
   }
 
-  #contextOf(record: StoredStep, { attempt, signal, write, checkpoint, resumed: own }: TaskContext): StepContext {
+  #contextOf(record: StoredStep, task: WithGet<TaskContext>): WithGet<StepContext> {
+    const { attempt, signal, write, checkpoint, resumed: own, get } = task;
     const id = this.#idOf(record, record.undo === undefined ? 'step' : `undo${record.kind ?? ''}`);
     const resumed = own !== undefined || record.undo !== undefined ? own : copyOf(record.checkpoint);
-    return { id, attempt: attempt + ((record.undo ?? record).attempts ?? 0), signal, write, checkpoint, resumed };
+    return { id, attempt: attempt + ((record.undo ?? record).attempts ?? 0), signal, write, checkpoint, resumed, get };
   }
 
   /** The `*` keeps an escaped name apart from a name that only looks like one. */

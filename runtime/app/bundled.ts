@@ -9,6 +9,7 @@ import { EventFormatError } from '../../core/events/envelope/envelope.ts';
 import { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 import { RequestError } from '../../core/events/results/reply.ts';
 import { defineTopic, EventDataError } from '../../core/hooks/topic-definition.ts';
+import { defineZnode } from '../../core/hooks/znode-definition.ts';
 import { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.ts';
 import { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 import { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
@@ -28,6 +29,7 @@ const MAIN_ENTRY: Record<keyof typeof import('./index.ts'), unknown> = {
   RuntimeConnectionError,
   UnavailableError,
   defineTopic,
+  defineZnode,
   defineConfig: (config: unknown) => config,
   // Any call starts an app.
   defineApp: () =>

@@ -3,6 +3,7 @@
 export { EventFormatError } from '../../core/events/envelope/envelope.ts';
 export { RequestError } from '../../core/events/results/reply.ts';
 export { defineTopic, EventDataError } from '../../core/hooks/topic-definition.ts';
+export { defineZnode } from '../../core/hooks/znode-definition.ts';
 export * from '../client/index.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { RuntimeOperations } from './operations/runtime-operations.ts';

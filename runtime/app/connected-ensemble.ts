@@ -61,6 +61,11 @@ export class ConnectedEnsemble {
     return { connectString: this.connectString, state, server, failures: Object.fromEntries(failures) };
   }
 
+  /** The authentication and TLS options of its clients. */
+  get clientOptions(): ClientOptions {
+    return this.#options.clients;
+  }
+
   /** Creates a client with its own session. The caller must close it. */
   connect(options: ClientOptions = {}): ObservableClient {
     const client = new ObservableClient(this.connectString, { ...this.#options.clients, ...options });

@@ -39,6 +39,7 @@ export {
   type TopicDefinition,
   type TopicRef,
 } from '../../core/hooks/topic-definition.ts';
+export { defineZnode, type InvalidZnode, type ZnodeDefinition } from '../../core/hooks/znode-definition.ts';
 export { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.ts';
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
@@ -74,6 +75,9 @@ export {
   type StepSettings,
   type TopicEntry,
 } from './config/configuration.ts';
+export type { LockWaitOptions } from './coordination/coordinated-operations.ts';
+export type { Member } from './coordination/coordinator.ts';
+export type { HeldLock } from './coordination/locks.ts';
 export { type App, defineApp } from './define-app/define-app.ts';
 export type { AppOptions, AppStartOptions } from './define-app/definition.ts';
 export type { EnsembleState } from './ensemble.ts';

@@ -2,6 +2,7 @@
 
 import type { Mismatch } from '../../core/events/plan/mismatches.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
+import type { InvalidZnode } from '../../core/hooks/znode-definition.ts';
 import type { BackupStatus, DamagedPartition, DiskStatus } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
@@ -32,6 +33,8 @@ export interface RuntimeStatus {
   readonly awaitsWorker?: true;
   /** What removed or changed pipelines have left behind. Absent if nothing. */
   readonly leftBehind?: readonly Mismatch[];
+  /** The znodes whose current value a reader's schema has refused. Absent if there are none. */
+  readonly invalidZnodes?: readonly InvalidZnode[];
   /** The disk of the data directory. Absent unless the event log has files there, or a pipeline uses Kafka. */
   readonly disk?: DiskStatus;
   /** The continuous backup. Absent without `ensemble.backup`. */

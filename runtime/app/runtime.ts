@@ -5,8 +5,8 @@
  * then syncs and stops the replicas.
  */
 
+import { existsSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../core/events/contracts.ts';
 import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
 import { isReader } from '../../core/events/plan/config-shape.ts';
@@ -50,6 +50,7 @@ import { OpenConsumers } from '../events/topics/consume/open-consumers.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { BrokerLags } from '../events/topics/groups/broker-lags.ts';
 import type { Log } from '../kit/logger.ts';
+import { Observable } from '../kit/rxjs.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import type { TrustedClients } from './access/exposure.ts';
 import { OwnZnodes } from './access/own-znodes.ts';
@@ -59,8 +60,13 @@ import type { Comparison } from './catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
 import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
+import { CoordinatedOperations, LazyCoordinator } from './coordination/coordinated-operations.ts';
+import type { Coordinator } from './coordination/coordinator.ts';
+import type { RuntimeCoordination } from './coordination/runtime-coordination.ts';
+import type { ZnodeHost } from './coordination/znode-host.ts';
 import { restoreOf, storeDirectoryOf } from './data-directories.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
+import { sessionsFolderOf } from './join/join-folder.ts';
 import { type ClaimResponse, hasStoredPipelines, standInConfig } from './join/stand-in.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
@@ -70,7 +76,6 @@ import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
 import { LocalCalls } from './operations/local-calls.ts';
 import { PublishQueue } from './operations/publish-queue.ts';
-import { Operations } from './operations/runtime-operations.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './operations/table.ts';
 import { OPERATIONS } from './operations/table.ts';
 import type { AllProcesses } from './processes/all-processes.ts';
@@ -91,6 +96,9 @@ export interface RuntimeClientOptions extends ClientOptions {
 export type { RuntimeStatus };
 
 export type Connect = (options: ClientOptions) => ObservableClient;
+
+/** Runs in a stop, after the pipelines and before the entry points close. @returns false if something did not end in time */
+export type LastCalls = () => Promise<boolean>;
 
 interface RuntimeParts {
   readonly ensemble: Ensemble | ConnectedEnsemble;
@@ -134,7 +142,7 @@ export interface StartContext {
 }
 
 /** A running ensemble with its pipelines, as `start` returns it. */
-export class Runtime extends Operations {
+export class Runtime extends CoordinatedOperations {
   /** `host:port,…` of all replicas, for any ZooKeeper client. */
   readonly connectString: string;
   /** Emits the ensemble's current state, then each change. Hot. Completes on close and never errors. */
@@ -179,6 +187,18 @@ export class Runtime extends Operations {
   readonly #externalTopics: ExternalTopics;
   readonly #publishes = new PublishQueue();
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
+  #coordination: Promise<RuntimeCoordination> | null = null;
+  readonly #coordinator = new LazyCoordinator(() => ({
+    perform: (name, params) => this.perform(name, params),
+    observe: (name, params) => this.observe(name, params),
+    isHost: () => true,
+    openRecipes: async () => (await this.coordination()).openRecipes(),
+    pipelines: () => this.#pipelines?.config.pipelines ?? [],
+    seams: this.seams,
+  }));
+  #lastCalls: LastCalls | undefined;
+  /** Set once a stop has ended the pipelines. */
+  #hasEnded = false;
   #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
   #onClaim: StartContext['onClaim'];
@@ -260,9 +280,34 @@ export class Runtime extends Operations {
     return this.#closedAtEnd(this.#connect(options));
   }
 
-  /** Observes a znode's data. See `ObservableClient.watch$`. */
-  watch(path: string): Observable<ZnodeState> {
-    return this.#ownClient().watch$(path);
+  /** @internal */
+  protected override watchPath(path: string): Observable<ZnodeState> {
+    return new Observable((subscriber) => this.#ownClient().watch$(path).subscribe(subscriber));
+  }
+
+  /** @internal */
+  coordinator(): Promise<Coordinator> {
+    return this.#coordinator.load();
+  }
+
+  /** @internal What it serves to the coordinators of all processes. */
+  coordination(): Promise<RuntimeCoordination> {
+    this.#coordination ??= import('./coordination/runtime-coordination.ts').then(
+      ({ RuntimeCoordination }) =>
+        new RuntimeCoordination({
+          ensemble: this.#ensemble,
+          connect: (options) => this.#closedAtEnd(this.#connect(options)),
+          ownClient: this.#ownClient,
+          hasEnded: () => this.#hasEnded,
+          log: this.seams.log,
+        }),
+    );
+    return this.#coordination;
+  }
+
+  /** @internal */
+  async znodeHost(): Promise<ZnodeHost> {
+    return (await this.coordination()).znodes;
   }
 
   /**
@@ -476,6 +521,7 @@ export class Runtime extends Operations {
     const processes = await this.processes();
     if (processes.length > 0) await this.#catalog?.dropForgotten();
     const leftBehind = (await this.#catalog?.findings()) ?? [];
+    const invalidZnodes = (await (await this.#coordination)?.znodes.invalid()) ?? [];
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
     const disk = this.#openLog?.upkeep.disk?.status ?? this.#storeDisk?.();
@@ -494,6 +540,7 @@ export class Runtime extends Operations {
       ...(damaged.length === 0 ? {} : { damaged }),
       ...(this.awaitsWorker && this.#hasWorkersData ? { awaitsWorker: true } : {}),
       ...(leftBehind.length === 0 ? {} : { leftBehind }),
+      ...(invalidZnodes.length === 0 ? {} : { invalidZnodes }),
       ...(this.#backup === undefined ? {} : { backup: this.#backup.status }),
       plugins: (await this.#pipelines?.health()) ?? [],
     };
@@ -594,6 +641,12 @@ export class Runtime extends Operations {
     return this.#closing;
   }
 
+  /** @internal Used by `joinRuntime`. Like `stop`. */
+  stopAfter(lastCalls: LastCalls | undefined): Promise<boolean> {
+    this.#lastCalls = lastCalls;
+    return this.stop();
+  }
+
   /** @internal Creates the configured znodes and pipelines. `openOn` calls it once. A failure closes the runtime. */
   async begin(loaded: LoadedConfig, options: StartContext): Promise<void> {
     const beginning = this.#begin(loaded, options);
@@ -624,6 +677,8 @@ export class Runtime extends Operations {
 
   async #begin(loaded: LoadedConfig, begin: StartContext): Promise<void> {
     await begin.whenReached?.(this.#ending.signal);
+    // That ends the sessions of a process that has died here.
+    if (this.hasEventLog && existsSync(sessionsFolderOf(loaded.config.ensemble.dataDir))) await this.coordination();
     const { clientZnodes, seedZnodes } = await import('../events/shared/client-znodes.ts');
     const seed = (znodes: Readonly<Record<string, string>>): Promise<void> =>
       seedZnodes(this.#ownClient, znodes, this.#ending.signal);
@@ -734,7 +789,11 @@ export class Runtime extends Operations {
         return this.#brokerLags.watch(groups, seams.clock);
       },
       tree: clientTree({ connect: () => this.client() }),
-      watch: (path) => this.watch(path),
+      watch: (path) => this.watchPath(path),
+      znodeSource: {
+        read: async (path) => (await this.znodeHost()).read(path),
+        report: async (invalid) => (await this.znodeHost()).report(invalid),
+      },
       sharing: processes?.names ?? null,
       seams: pipelineSeams(this.#log),
       onPublished: this.#warnOfJson,
@@ -934,7 +993,9 @@ export class Runtime extends Operations {
   async #close(how: 'drain' | 'stop' | 'abandon'): Promise<boolean> {
     // First, because their work may call the runtime. In a drain, loops and subscribers still get what the pipelines emit.
     const consuming = this.consumers.finish(how === 'stop' ? 'all' : 'work');
+    const interrupting = this.#coordinator.interrupt();
     if (how !== 'abandon' && this.consumers.all.size > 0) await consuming;
+    if (how !== 'abandon' && this.#coordinator.isUsed) await interrupting;
     // An earlier process may have left its last moment to this one, so the start must get that far.
     if (this.#backup?.hasBegun === false) {
       await Promise.race([this.#backup.begun, this.#beginning, pause(BEGIN_GRACE_MS, null, { ref: false })]);
@@ -949,6 +1010,8 @@ export class Runtime extends Operations {
     await this.#processes?.resign();
     const isInTime = (await (how === 'drain' ? this.#pipelines?.drain() : ending)) ?? true;
     const hasConsumed = how !== 'abandon' && (await this.consumers.finish('all')) && (await consuming);
+    this.#hasEnded = true;
+    const unlocked = await Promise.all([interrupting, this.#coordinator.endSessions(), this.#lastCalls?.() ?? true]);
     // The entry points close last: running handlers may use them, and callers wait there for their replies.
     await Promise.all(this.#entryPoints.map((entryPoint) => entryPoint.close()));
     if (how === 'stop') this.#kafka?.close();
@@ -963,10 +1026,11 @@ export class Runtime extends Operations {
     await this.#backup?.close();
     await eventLog?.close();
     await Promise.all([...this.#clients].map((client) => client.close()));
+    (await this.#coordination)?.close();
     await this.#ensemble.close();
     this.#endState();
     if (this.#deleted?.aborted) return false;
-    return ((await this.#backup?.confirm()) ?? true) && hasConsumed && isInTime;
+    return ((await this.#backup?.confirm()) ?? true) && hasConsumed && isInTime && unlocked.every(Boolean);
   }
 }
 

@@ -15,6 +15,7 @@ export const SLOW: readonly string[] = [
   'scenario/connected-ensemble',
   'scenario/consume',
   'scenario/continuous-backup',
+  'scenario/coordination',
   'scenario/data-recipes',
   'scenario/differential',
   'scenario/entries-and-labels',

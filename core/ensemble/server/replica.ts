@@ -260,9 +260,14 @@ export class Replica {
     return connection;
   }
 
+  /** Gives the runtime's identity to a connection that this process relays for another one. */
+  trust(connection: Connection): void {
+    this.#clients.trust(connection);
+  }
+
   /**
-   * Keeps the session alive while the connection is open. For clients in this process: the end of their connection is
-   * reported at once, and their thread may be busy for longer than the session timeout.
+   * Like `trust`, and keeps the session alive while the connection is open. For clients in this process: the end of their
+   * connection is reported at once, and their thread may be busy for longer than the session timeout.
    */
   keepAlive(connection: Connection): void {
     this.#clients.keepAlive(connection);

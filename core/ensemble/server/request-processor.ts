@@ -144,10 +144,13 @@ export class RequestProcessor implements SessionCallbacks {
     for (const connection of this.#connections) if (connection.pending.timeOut(beforeMs)) this.#drain(connection);
   }
 
-  /** For clients in this process: keeps their session alive while the connection is open, and gives them the runtime's identity. */
-  keepAlive(connection: Connection): void {
+  trust(connection: Connection): void {
     connection.isTrusted = true;
     connection.identities = [...connection.identities, RUNTIME_IDENTITY];
+  }
+
+  keepAlive(connection: Connection): void {
+    this.trust(connection);
     this.#sessions.keepAlive(connection);
   }
 

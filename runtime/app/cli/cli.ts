@@ -38,7 +38,7 @@ const USAGE = `Usage: threadkeeper cli [options] [COMMAND …]
 Runs a zkCli command and exits with its exit code. Without COMMAND, reads commands from a prompt or from stdin.
 
 Options:
-  -server HOST:PORT[,…][/CHROOT]  servers to connect to (default: as configured in this directory, or localhost:2181)
+  -server HOST:PORT[,…][/CHROOT]  servers to connect to (default: the app or the servers of this directory, or localhost:2181)
   -timeout MS                     session timeout (default 30000)
   -waitforconnection              wait up to -timeout for a connection, instead of a few seconds
   -r                              connect to a server without a quorum if there is no other; it only serves reads

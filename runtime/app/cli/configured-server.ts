@@ -8,6 +8,7 @@ import { CLIENT_PORT, ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensem
 import { projectOf } from '../config/build-output.ts';
 import { clientOptionsOf } from '../config/client-options.ts';
 import { inspectConfig, type LoadedConfig } from '../config/load.ts';
+import { CARRIED_SERVER } from '../coordination/carrier.ts';
 import { useOfDirectories } from '../data-directories.ts';
 import { isOfApp } from '../define-app/handler-list.ts';
 
@@ -21,9 +22,18 @@ export interface Server {
   readonly options: ClientOptions;
 }
 
-/** The first replica, or the ensemble in `connect`. Without a readable configuration or a fixed port: localhost and the default port. */
+/**
+ * The first replica, the ensemble in `connect`, or the process itself if it has no port. Without a readable configuration or a fixed
+ * port: localhost and the default port.
+ */
 export async function configuredServer(): Promise<Server> {
-  const ensemble = (await configured())?.config.ensemble;
+  const loaded = await configured();
+  const ensemble = loaded?.config.ensemble;
+  const name = processIn(loaded);
+  if (typeof name === 'object' && ('dataDir' in name || 'project' in name)) {
+    const { appTransport } = await import('./app-transport.ts');
+    return { connectString: CARRIED_SERVER, options: { openTransport: appTransport(name) } };
+  }
   if (ensemble?.connect != null) {
     return { connectString: ensemble.connect, options: await clientOptionsOf(ensemble) };
   }
@@ -38,7 +48,10 @@ export async function configuredServer(): Promise<Server> {
 
 /** The process that a start here would be. */
 export async function configuredProcess(): Promise<ProcessName> {
-  const loaded = await configured();
+  return processIn(await configured());
+}
+
+function processIn(loaded: LoadedConfig | null): ProcessName {
   return (loaded === null ? null : appOf(loaded)) ?? processOf(loaded?.config.ensemble ?? null);
 }
 

@@ -14,6 +14,8 @@ import {
 } from '../../../core/hooks/topic-definition.ts';
 import { hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import type { ObservableClient } from '../../client/observable-client.ts';
+import type { ClientOptions } from '../../client/options.ts';
 import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
 import type { DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
 import {
@@ -29,9 +31,10 @@ import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { AppConfiguration } from '../config/configuration.ts';
+import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
+import type { Coordinator } from '../coordination/coordinator.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
 import { PublishQueue } from '../operations/publish-queue.ts';
-import { Operations } from '../operations/runtime-operations.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { OPERATIONS } from '../operations/table.ts';
 import type { AppPageOptions } from '../page/mounted-page.ts';
@@ -72,7 +75,7 @@ export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?
 }
 
 /** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
-export class App extends Operations {
+export class App extends CoordinatedOperations {
   readonly #definition: Definition;
   readonly #publishes = new PublishQueue();
   #host: Promise<AppHost> | null = null;
@@ -177,6 +180,16 @@ export class App extends Operations {
     options: ConsumerOptions & { readonly ack?: Ack },
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     return this.#with((runtime) => runtime.consumer<Topic, Ack>(topic, options));
+  }
+
+  /** Like `RemoteRuntime.client`. */
+  client(options: ClientOptions = {}): Promise<ObservableClient> {
+    return this.#with((runtime) => runtime.client(options));
+  }
+
+  /** @internal */
+  coordinator(): Promise<Coordinator> {
+    return this.#with((runtime) => runtime.coordinator());
   }
 
   /** Like `Runtime.status`. */

@@ -42,7 +42,7 @@ class RemoteApp implements AppHost {
   readonly #options: AppOptions;
   readonly #log: Log;
   #client: WorkerClient | null = null;
-  /** A stopped client, while its consumers finish. Their work may still call. */
+  /** A stopped client, while its consumers and its locks finish. Their work may still call. */
   #finishing: WorkerClient | null = null;
   #hello: Promise<unknown> | null = null;
   #offSignals = (): void => {};
@@ -83,10 +83,10 @@ class RemoteApp implements AppHost {
 
   async #close(client: WorkerClient): Promise<boolean> {
     this.#finishing = client;
-    const isInTime = await client.consumers.finish('all');
+    const finished = await Promise.all([client.consumers.finish('all'), client.coordination.interrupt()]);
     if (this.#finishing === client) this.#finishing = null;
     await closeWhenIdle(client);
-    return isInTime;
+    return finished.every(Boolean);
   }
 
   #open(): WorkerClient {

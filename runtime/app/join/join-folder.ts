@@ -4,6 +4,7 @@
  *     .join/owner                  the owner's socket, with the HTTP API
  *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them
  *     .join/guest--<time>-<random> the same for a guest that goes last
+ *     .join/sessions/              see coordination/dead-sessions.ts
  *     .join/threadkeeper.lock.<n>  held during a takeover, and while a guest checks new ports
  *
  * The kernel accepts connections for a frozen process, and refuses them for a dead one, in any container. So a socket shows
@@ -43,6 +44,10 @@ export interface Ticket {
   readonly rank: Rank;
   /** Idempotent. */
   close(): void;
+}
+
+export function sessionsFolderOf(dataDir: string): string {
+  return join(dataDir, JOIN_FOLDER, 'sessions');
 }
 
 export class JoinFolder {

@@ -11,11 +11,12 @@ import { backoffMs } from '../../../core/kit/retry.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort, untilAborted } from '../../kit/race-abort.ts';
 import { BehaviorSubject, Observable } from '../../kit/rxjs.ts';
+import type { ConfiguredPipelines } from '../coordination/coordinator.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
 import { withFormerAddress, withFormerName } from '../operations/former-names.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
-import type { Runtime } from '../runtime.ts';
+import type { LastCalls, Runtime } from '../runtime.ts';
 import { shouldStandBy } from './standby.ts';
 import { hasPipelines, type Succession } from './succession.ts';
 
@@ -43,6 +44,7 @@ export class JoinedRuntime extends RemoteRuntime {
   readonly #role = new BehaviorSubject<Role>('guest');
   readonly #succession: Succession;
   #runtime: Runtime | null = null;
+  readonly #endSessions: LastCalls = () => this.coordination.endSessions();
   #onGuest = (): void => {};
   #isSteppingDown = false;
   #succeeding: Promise<void> = Promise.resolve();
@@ -124,6 +126,8 @@ export class JoinedRuntime extends RemoteRuntime {
 
   /** @internal */
   override observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    // A shutdown does not wait for the readers of a flag.
+    if (name === 'watchZnode') return super.observe(name, params);
     return new Observable((subscriber) =>
       this.#counted(name, super.observe(name, params)).subscribe({
         next: (item) => subscriber.next(item),
@@ -156,6 +160,11 @@ export class JoinedRuntime extends RemoteRuntime {
     }
   }
 
+  /** @internal */
+  protected override get configuredPipelines(): ConfiguredPipelines {
+    return this.#succession.start.loaded.config.pipelines;
+  }
+
   /** @internal The runtime, while this process is the owner and is not stepping down. */
   get owned(): Runtime | null {
     return this.#role.value === 'owner' && !this.#isSteppingDown ? this.#runtime : null;
@@ -178,7 +187,7 @@ export class JoinedRuntime extends RemoteRuntime {
 
   /** @internal Stops the owner's runtime. Calls wait for `rejoin`, or for another owner. @returns what `stop` does */
   rest(): Promise<boolean> {
-    return this.#stepDown(this.closeConsumers());
+    return this.#stepDown(Promise.all([this.closeConsumers(), this.coordination.interrupt()]), this.#endSessions);
   }
 
   /** @internal */
@@ -205,11 +214,11 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /** @param preparing  is awaited first. The runtime stops even if it rejects */
-  async #stepDown(preparing: Promise<unknown>): Promise<boolean> {
+  async #stepDown(preparing: Promise<unknown>, lastCalls?: LastCalls): Promise<boolean> {
     this.#isSteppingDown = true;
     try {
       await Promise.allSettled([preparing]);
-      return (await this.#runtime?.stop()) ?? true;
+      return (await this.#runtime?.stopAfter(lastCalls)) ?? true;
     } finally {
       [this.#runtime, this.#isSteppingDown] = [null, false];
       this.#role.next('guest');
@@ -263,10 +272,13 @@ export class JoinedRuntime extends RemoteRuntime {
   async #stop(): Promise<boolean> {
     const succession = this.#succession;
     succession.leave();
+    const interrupting = this.coordination.interrupt();
     await this.#succeeding;
-    const [hasConsumed] = await Promise.all([this.closeConsumers(), this.#untilAnswered(CALLS_MS.before)]);
+    const finishing = [this.closeConsumers(), interrupting];
+    await Promise.all([...finishing, this.#untilAnswered(CALLS_MS.before)]);
     try {
-      return ((await this.#runtime?.stop()) ?? true) && hasConsumed;
+      const stopping = this.#runtime?.stopAfter(this.#endSessions) ?? this.#endSessions();
+      return (await Promise.all([stopping, ...finishing])).every(Boolean);
     } finally {
       const telling = setTimeout(() => this.logPendingCalls('the stop'), HELD_UP_MS);
       await this.#untilAnswered(CALLS_MS.after).finally(() => clearTimeout(telling));

@@ -13,9 +13,10 @@ import { LAST_CALLS_MS, parseParams } from '../http/api-server.ts';
 import { type DirectCalls, RuntimeConnectionError } from '../remote/http-link.ts';
 import { OPERATION_REQUESTS } from '../requests/operation-requests.ts';
 import { REMOTE_REQUESTS } from '../requests/remote-requests.ts';
+import { SESSION_REQUESTS } from '../requests/session-requests.ts';
 import type { Runtime } from '../runtime.ts';
 
-const REQUESTS = new AdminRequests([OPERATION_REQUESTS, REMOTE_REQUESTS]);
+const REQUESTS = new AdminRequests([OPERATION_REQUESTS, REMOTE_REQUESTS, SESSION_REQUESTS]);
 
 export class OwnCalls implements DirectCalls {
   isOpen = true;

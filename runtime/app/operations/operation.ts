@@ -3,6 +3,7 @@
 import type { Observable } from 'rxjs';
 import type { Fields, ValuesOf } from '../../../core/kit/fields.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import type { ZnodeHost } from '../coordination/znode-host.ts';
 import type { AllProcesses } from '../processes/all-processes.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import { withCurrentNames } from './former-names.ts';
@@ -13,6 +14,8 @@ export interface OperationHost {
   /** Present if other processes may share the pipelines. */
   readonly allProcesses?: AllProcesses | null;
   status(): Promise<RuntimeStatus>;
+  /** It loads with the first call. */
+  znodeHost(): Promise<ZnodeHost>;
 }
 
 /** A parameter that may be undefined can be left out. */

@@ -11,15 +11,18 @@ import { TIMEOUT_MAX_MS } from '../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../core/events/results/unknown-pipeline.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
-import { flag, json, list, number, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
+import { flag, json, list, number, oneOf, optional, text, textLike, znodePath } from '../../../core/kit/fields.ts';
 import type { Offsets } from '../../events/pipeline/operations/keys/catch-up.ts';
 import type { Peeks } from '../../events/pipeline/operations/keys/peeks.ts';
+import { observeLater } from '../../kit/observe-later.ts';
 import { change, type Feed, feed, type Operation, type OperationHost, read, wait } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
 
 const pipeline = text();
 const key = text();
 const query = maybe(json());
+const path = znodePath();
+const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
 export const page = {
   prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
   after: optional(text()),
@@ -173,9 +176,35 @@ const operations = {
       },
     },
   ),
+
+  getZnode: read({ path }, async ({ path }, host, signal) => (await host.znodeHost()).readJson(path, signal)),
+
+  /** Responds with false if the version does not match. */
+  setZnode: change(
+    { path, text: textLike({ expected: 'a string', pattern: /^/ }), version: maybe(version) },
+    { inStop: 'runs', run: async (write, host, signal) => await (await host.znodeHost()).store.write(write, signal) },
+  ),
+
+  /** A reader's schema has refused this version. */
+  reportZnode: change(
+    { path, version, problem: text() },
+    { inStop: 'runs', run: async (invalid, host) => (await host.znodeHost()).report(invalid) },
+  ),
 };
 
 const feeds = {
+  watchZnode: feed(
+    { path },
+    {
+      subject: ({ path }) => `watch of ${path}`,
+      run: ({ path }, host) =>
+        observeLater(
+          () => host.znodeHost(),
+          (znodes) => znodes.watchJson(path),
+        ),
+    },
+  ),
+
   stream: feed(
     { pipeline, key, after: optional(text()), untilStatus: maybe(list(text())), holds: maybe(flag(false)) },
     {

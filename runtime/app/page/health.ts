@@ -94,6 +94,8 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
     if (state === 'failing') findings.push(bad('Plugin failing', `${plugin}: ${detail}`));
     if (state === 'degraded') findings.push(warn('Plugin degraded', `${plugin}: ${detail}`));
   }
+  for (const { path, problem } of status.invalidZnodes ?? [])
+    findings.push(warn('Invalid znode', `${path}: ${problem}`, 'Correct it. Its readers keep the last good value.'));
   const { backup, disk } = status;
   if (disk?.problem != null) {
     const advice = `Free up space. ${disk.largest.map((part) => `${partText(part).replace(/^./, (first) => first.toUpperCase())}.`).join(' ')}`;

@@ -168,6 +168,11 @@ export class HttpLink {
     return this.#options.owner !== undefined;
   }
 
+  /** The data directory whose owner it leads to, or null. */
+  get dataDir(): string | null {
+    return this.#options.owner?.dataDir ?? null;
+  }
+
   /** How many calls wait for a response. */
   get pending(): number {
     return this.#pending;
@@ -251,6 +256,14 @@ export class HttpLink {
         await this.#backOff(attempt, signal);
       }
     });
+  }
+
+  /** Reads a stream without parameters over one connection. Rejects when it ends. */
+  readOnce<Piece>(
+    name: string,
+    { onPiece, signal }: Pick<StreamSubscription<Piece>, 'onPiece' | 'signal'>,
+  ): Promise<never> {
+    return withAnySignal([this.#closing.signal, signal], (until) => this.#read(name, '{}', { onPiece, signal: until }));
   }
 
   /** Passes a request of `app.page` to the owner or the worker, once there is one. It is never repeated. */

@@ -23,6 +23,8 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
+import type { ObservableClient } from '../../client/observable-client.ts';
+import type { ClientOptions } from '../../client/options.ts';
 import { systemClock } from '../../events/shared/seams.ts';
 import { consume } from '../../events/topics/consume/consume.ts';
 import { type DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
@@ -37,10 +39,11 @@ import {
 import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
+import { CoordinatedOperations, LazyCoordinator } from '../coordination/coordinated-operations.ts';
+import type { ConfiguredPipelines, Coordinator } from '../coordination/coordinator.ts';
 import { jsonWarnings } from '../json-warnings.ts';
 import { type EventsOptions, typedEvents } from '../observers/typed-events.ts';
 import { PublishQueue } from '../operations/publish-queue.ts';
-import { Operations } from '../operations/runtime-operations.ts';
 import {
   FEEDS,
   type FeedName,
@@ -104,9 +107,18 @@ export function linkTo(
  * A runtime in another process, as `connectRuntime` returns it. Every call can throw RuntimeConnectionError, whose `applied` says
  * whether it may have taken effect.
  */
-export class RemoteRuntime extends Operations {
+export class RemoteRuntime extends CoordinatedOperations {
   /** @internal */
   readonly consumers = new OpenConsumers();
+  /** @internal */
+  readonly coordination = new LazyCoordinator(() => ({
+    perform: (name, params) => this.perform(name, params),
+    observe: (name, params) => this.observe(name, params),
+    isHost: () => this.#link.direct?.isOpen === true,
+    openRecipes: async () => (await import('../coordination/link-recipes.ts')).linkRecipes(this.#link, this.seams.log),
+    pipelines: () => this.configuredPipelines,
+    seams: this.seams,
+  }));
   readonly #link: HttpLink;
   readonly #publisher: RemotePublisher;
   readonly #warn: (text: string) => void;
@@ -227,6 +239,25 @@ export class RemoteRuntime extends Operations {
     return source;
   }
 
+  /**
+   * Creates a ZooKeeper client with its own session, for all other recipes. It needs no ZooKeeper port, and closes with this runtime.
+   * Its session survives a takeover and a restart of the worker.
+   * @throws RuntimeConnectionError REFUSED if `ensemble.ui` is read-only or has no password
+   */
+  async client(options: ClientOptions = {}): Promise<ObservableClient> {
+    return await (await this.coordinator()).client(options);
+  }
+
+  /** @internal */
+  coordinator(): Promise<Coordinator> {
+    return this.coordination.load();
+  }
+
+  /** @internal A client of a worker has none. */
+  protected get configuredPipelines(): ConfiguredPipelines {
+    return [];
+  }
+
   /** @internal */
   get link(): HttpLink {
     return this.#link;
@@ -246,7 +277,10 @@ export class RemoteRuntime extends Operations {
    * Idempotent.
    */
   async close(): Promise<void> {
+    const interrupting = this.coordination.interrupt();
     await this.#publishes.after(() => Promise.allSettled([...this.#publishing, this.closeConsumers()]));
+    await interrupting;
+    await this.coordination.endSessions();
     this.#link.close();
   }
 

@@ -12,6 +12,7 @@ import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
 import { RUN_REQUESTS } from './run-requests.ts';
+import { SESSION_REQUESTS } from './session-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
 export { REPLICA_REQUESTS };
@@ -42,6 +43,7 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     LOSS_REQUESTS,
     OPERATION_REQUESTS,
     REMOTE_REQUESTS,
+    SESSION_REQUESTS,
     ...more,
   ]);
 }

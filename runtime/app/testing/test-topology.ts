@@ -28,6 +28,7 @@ import {
 import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
+import type { Seams } from '../../events/shared/seams.ts';
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { consume } from '../../events/topics/consume/consume.ts';
 import type {
@@ -40,10 +41,12 @@ import type {
 import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
+import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
+import { Coordinator } from '../coordination/coordinator.ts';
+import { ZnodeHost } from '../coordination/znode-host.ts';
 import { readHandler, withHandlers } from '../define-app/app-config.ts';
 import { LocalCalls } from '../operations/local-calls.ts';
 import type { OperationHost } from '../operations/operation.ts';
-import { Operations } from '../operations/runtime-operations.ts';
 import {
   type FeedName,
   type ItemOf,
@@ -53,6 +56,7 @@ import {
   type ResultOf,
 } from '../operations/table.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
+import { mapRecipes, mapStore } from './map-coordination.ts';
 import { historyOf } from './map-history.ts';
 import { mapTree } from './map-tree.ts';
 import { MapZnodes } from './map-znodes.ts';
@@ -137,6 +141,13 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     calls.close();
   };
   const eventLog = new MemoryEventLog(znodes, clock, record.log);
+  const znodeHost = new ZnodeHost(mapStore(znodes), record.log);
+  const seams: Required<Seams> = {
+    clock,
+    random,
+    log: record.log,
+    startTimer: (ms, onTime) => clock.startTimer(ms, onTime),
+  };
   let pipelines: Pipelines | null = null;
   try {
     pipelines = await startPipelines({
@@ -144,10 +155,11 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       origin: 'the test',
       znodes,
       watch: (path) => znodes.watch(path),
+      znodeSource: znodeHost,
       tree: mapTree(znodes),
       eventLog,
       localTopics: eventLog.localTopics(),
-      seams: { clock, random, log: record.log, startTimer: (ms, onTime) => clock.startTimer(ms, onTime) },
+      seams,
       onPublished: (topic, events) => record.take(topic, events, clock.elapsedMs() - startMs),
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
     });
@@ -156,6 +168,8 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       clock,
       startMs,
       znodes,
+      znodeHost,
+      seams,
       record,
       faults,
       calls,
@@ -177,6 +191,8 @@ interface TopologyParts {
   /** The clock's elapsed time at the start. */
   readonly startMs: number;
   readonly znodes: MapZnodes;
+  readonly znodeHost: ZnodeHost;
+  readonly seams: Required<Seams>;
   readonly record: TopologyRecord;
   readonly faults: InjectedFaults;
   readonly calls: RunningCalls;
@@ -193,7 +209,7 @@ interface TopologyParts {
  *
  * A change, such as `setState` or `redrive`, advances the clock if it has to wait, and resolves once the pipelines are idle.
  */
-export class TestTopology extends Operations {
+export class TestTopology extends CoordinatedOperations {
   readonly clock: VirtualClock;
   readonly znodes: MapZnodes;
   /** The last 10,000 lines that pipelines and plugins have logged. */
@@ -201,6 +217,7 @@ export class TestTopology extends Operations {
   readonly #localCalls = new LocalCalls((text) => this.#parts.record.log.warn(text));
   readonly #parts: TopologyParts;
   readonly #host: OperationHost;
+  readonly #coordinator: Coordinator;
   readonly #consumers = new OpenConsumers();
   /** When the last `play` began. */
   #playedMs: number;
@@ -210,12 +227,20 @@ export class TestTopology extends Operations {
     super();
     const { pipelines } = parts;
     const status = async () => ({ replicas: [], pipelines: pipelines.status(), plugins: await pipelines.health() });
-    this.#host = { pipelines, status };
+    this.#host = { pipelines, status, znodeHost: async () => parts.znodeHost };
     this.#parts = parts;
     this.clock = parts.clock;
     this.znodes = parts.znodes;
     this.lines = parts.record.lines;
     this.#playedMs = parts.startMs;
+    this.#coordinator = new Coordinator({
+      perform: (name, params) => this.perform(name, params),
+      observe: (name, params) => this.observe(name, params),
+      isHost: () => true,
+      openRecipes: async () => mapRecipes(parts.znodes),
+      pipelines: () => parts.config.pipelines,
+      seams: parts.seams,
+    });
   }
 
   /**
@@ -437,6 +462,16 @@ export class TestTopology extends Operations {
     return this.#localCalls.observe(name, params, this.#host);
   }
 
+  /** @internal */
+  async coordinator(): Promise<Coordinator> {
+    return this.#coordinator;
+  }
+
+  /** @internal */
+  protected override get seams(): Required<Seams> {
+    return this.#parts.seams;
+  }
+
   async #runDueWork(): Promise<void> {
     if (!this.#parts.calls.isInside) await this.clock.advance(0);
   }
@@ -472,6 +507,8 @@ export class TestTopology extends Operations {
    * await next.close();
    */
   async close(): Promise<void> {
+    // Not awaited: the clock stands still, so a lock's work might never end.
+    void this.#coordinator.interrupt();
     await Promise.all([this.#consumers.finish('all'), this.#parts.pipelines.close()]);
     this.#parts.stop();
   }

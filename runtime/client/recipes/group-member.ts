@@ -156,21 +156,32 @@ export class GroupMember {
 
   /** Until the session ends. */
   async #follow(client: Client): Promise<void> {
-    const { signal } = this.#closing;
-    const read = async (watch: WatchListener): Promise<void> => {
-      this.#members.set(await readMembers(client, this.path, { watch, signal }));
-    };
-    const unwatch = (watch: WatchListener): void => {
-      client.removeWatch(this.path, watch);
-      for (const id of this.#members.value?.keys() ?? []) client.removeWatch(childOf(this.path, id), watch);
-    };
     try {
-      await readOnChange(client, { read, unwatch }, signal);
+      await followMembers(client, this.path, (members) => this.#members.set(members), this.#closing.signal);
     } catch (error) {
       if (isClosing(client, error)) this.#members.complete();
       if (!isOutcome(error, 'SESSION_EXPIRED') || client.state !== 'lost') throw error;
     }
   }
+}
+
+/** Reads a group, and again after each change. @throws like `readOnChange` */
+export function followMembers(
+  client: Client,
+  path: string,
+  onMembers: (members: GroupMembers) => void,
+  signal: AbortSignal,
+): Promise<never> {
+  let members: GroupMembers = new Map();
+  const read = async (watch: WatchListener): Promise<void> => {
+    members = await readMembers(client, path, { watch, signal });
+    onMembers(members);
+  };
+  const unwatch = (watch: WatchListener): void => {
+    client.removeWatch(path, watch);
+    for (const id of members.keys()) client.removeWatch(childOf(path, id), watch);
+  };
+  return readOnChange(client, { read, unwatch }, signal);
 }
 
 interface MembersRead extends WaitOptions {

@@ -8,6 +8,8 @@ import type { Link } from '../../kit/bus/message-bus.ts';
 export interface ClientCarrier {
   /** False for clients inside the process, to which the connection limits do not apply. */
   readonly isRemote: boolean;
+  /** This process only passes the client's bytes on, so an open link does not show that the client is alive. */
+  readonly isRelayed?: boolean;
   readonly isSecure: boolean;
   /** The client's `address:port`, for the log. */
   readonly peer: string;
@@ -41,11 +43,13 @@ export interface ClientSession {
 
 export type AcceptClient = (carrier: ClientCarrier, address: string) => ClientSession;
 
+type Origin = Pick<ClientCarrier, 'isRelayed'>;
+
 const LOCAL_ADDRESS = '127.0.0.1';
 
 /** Serves a client inside the process: the same frames, over a link of the message bus. */
-export function serveLink(link: Link, accept: AcceptClient): void {
-  const session = accept(new LinkCarrier(link), LOCAL_ADDRESS);
+export function serveLink(link: Link, accept: AcceptClient, origin: Origin = {}): void {
+  const session = accept(new LinkCarrier(link, origin), LOCAL_ADDRESS);
   link.onFrames((bytes, start, end) => session.onChunk(bytes.subarray(start, end)));
   link.onWritable(() => session.onDrain());
   link.onDown(() => session.onClose());
@@ -53,13 +57,15 @@ export function serveLink(link: Link, accept: AcceptClient): void {
 
 class LinkCarrier implements ClientCarrier {
   readonly isRemote = false;
+  readonly isRelayed: boolean;
   readonly isSecure = false;
   readonly peer = 'a client of this process';
   readonly localAddress = LOCAL_ADDRESS;
   readonly certificate = null;
   readonly #link: Link;
 
-  constructor(link: Link) {
+  constructor(link: Link, { isRelayed = false }: Origin) {
+    this.isRelayed = isRelayed;
     this.#link = link;
   }
 

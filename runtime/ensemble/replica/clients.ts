@@ -63,7 +63,8 @@ export class Clients {
     const connection = this.#replica.onConnect(address, carrier.certificate);
     const served = new ServedClient(connection, carrier, this.#shared);
     this.#served.set(connection, served);
-    if (!carrier.isRemote) this.#replica.keepAlive(connection);
+    if (carrier.isRelayed === true) this.#replica.trust(connection);
+    else if (!carrier.isRemote) this.#replica.keepAlive(connection);
     const excess = carrier.isRemote ? this.#counter.add(address) : null;
     if (excess !== null) {
       this.#meters.rejectedConnectionCount += 1;

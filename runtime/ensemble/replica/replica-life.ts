@@ -214,7 +214,7 @@ class ReplicaLife {
       case 'peer':
         return host.addPeer(message.peer, openPortLink(message.port, { autoFlush: false }));
       case 'client':
-        return serveLink(openPortLink(message.port), host.clients.accept);
+        return serveLink(openPortLink(message.port), host.clients.accept, message);
       default:
         invariant(false, 'a thread runs one replica at a time', { id: this.#data.id });
     }

@@ -83,7 +83,7 @@ export interface ReplicaThreadData {
 
 /** What a new link is for: a client in this process, or the service that `module` opens (link-service.ts). */
 export type WantedLink =
-  | { readonly type: 'client' }
+  | { readonly type: 'client'; readonly isRelayed?: boolean }
   | ({ readonly type: 'service'; readonly module: string } & Omit<ServedLink, 'port'>);
 
 export type ToReplicaThread =

@@ -291,21 +291,24 @@ async function checkHandler(
   if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options)))
     problems.push({ origin, key: `${key}.options`, ...NOT_PLAIN });
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
-    const { pipeline, pipelineNames, topic, log } = context;
+    const { pipeline, pipelineNames, topic, log, watch, znodeSource } = context;
     if (threads > 0) {
       const warning = heapFlagWarning(memoryMiB);
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
       const place = { pipeline, pipelineNames, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
-      const services = { log: namedLog(log, `handler ${name}`), watch: context.watch };
+      const services = { log: namedLog(log, `handler ${name}`), znodes: { watch, znodeSource } };
       return poolHost(pool, { source: threadSourceOf(source), name, options: config.options, ...place }, services);
     }
-    const watches = new HandlerWatches(context.watch, { log: namedLog(log, `handler ${name}`), clock });
+    const watches = new HandlerWatches(watch, { log: namedLog(log, `handler ${name}`), clock, znodeSource });
+    const { get } = watches;
     const cache = threadBudget.cacheAccount();
-    const create: typeof recipe.create = (options, own) =>
-      watches.load((watch) => recipe.create(options, { ...own, watch, cache }));
+    const create: typeof recipe.create = (options, given) => {
+      const own = { ...given, get, cache };
+      return watches.load((safe) => recipe.create(options, { ...own, watch: safe }));
+    };
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
-    const loaded = { pipeline, handler, state, declares: recipe, clock };
+    const loaded = { pipeline, handler, state, declares: recipe, clock, get };
     return new InlineHost({ name, loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
   };
   const facts = {

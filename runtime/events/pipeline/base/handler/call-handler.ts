@@ -35,6 +35,7 @@ import type { KeyDeclarations } from '../../../../../core/hooks/key-access.ts';
 import type { Clock, Handling, TaskHandler, Timer } from '../../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../../core/hooks/typed-handler.ts';
+import type { ZnodeReader } from '../../../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../../core/kit/standard-schema.ts';
@@ -51,6 +52,8 @@ export interface LoadedHandler {
   readonly state: StandardSchema | true | null;
   readonly clock: Clock;
   readonly declares?: KeyDeclarations & { readonly tasks?: boolean | undefined };
+  /** The `get` of its context, for its tasks. */
+  readonly get?: ZnodeReader['get'] | undefined;
   /** Set by its slots. */
   readonly callMain?: CallMain;
 }

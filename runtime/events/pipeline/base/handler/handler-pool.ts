@@ -19,7 +19,6 @@ import type { Piscina } from 'piscina';
 import { packRecords, unpackRecords } from '../../../../../core/events/envelope/carried-record.ts';
 import type { Failure } from '../../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
-import type { WatchZnode } from '../../../../../core/hooks/tree-access.ts';
 import { isError } from '../../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { keepOutputFlowing } from '../../../../kit/logger.ts';
@@ -37,7 +36,7 @@ import {
 import type { ThreadEnd } from './sent-runs.ts';
 import { emittedIn, type SharedTable, type SlotMessage } from './shared-table.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
-import { serveWatches } from './watches.ts';
+import { type ServedZnodes, serveWatches } from './watches.ts';
 
 /** A thread that takes longer to load its handler is ended. */
 const LOAD_TIMEOUT_MS = 20_000;
@@ -56,7 +55,7 @@ interface PoolParts {
   readonly pool: ThreadPool;
   readonly origin: HandlerOrigin;
   readonly log: PluginLog;
-  readonly watch: WatchZnode | undefined;
+  readonly znodes: ServedZnodes;
   /** Threads that failed for lack of file descriptors. */
   shortages: number;
   isClosed: boolean;
@@ -118,7 +117,7 @@ function startPool({ threads, memoryMiB }: Omit<PoolSettings, 'idleMs'>): Thread
   return pool.on('error', () => undefined);
 }
 
-type HandlerServices = Pick<PoolParts, 'log' | 'watch'>;
+type HandlerServices = Pick<PoolParts, 'log' | 'znodes'>;
 
 /** Runs a handler on a pool of its own, which lasts until the host closes. */
 export function poolHost(config: PoolSettings, origin: HandlerOrigin, services: HandlerServices): HandlerHost {
@@ -170,11 +169,11 @@ class TrialThread {
     });
   }
 
-  async #load(origin: HandlerOrigin, { log, watch }: HandlerServices): Promise<'event' | 'batch'> {
+  async #load(origin: HandlerOrigin, { log, znodes }: HandlerServices): Promise<'event' | 'batch'> {
     this.#pool ??= startPool({ threads: 1, memoryMiB: origin.memoryMiB });
     const { port1, port2: port } = new MessageChannel();
     port1.on('message', (message: ThreadMessage) => {
-      if (message.type === 'watches') serveWatches(message.port, watch);
+      if (message.type === 'watches') serveWatches(message.port, znodes);
       if (message.type === 'lines') for (const { level, text, stack } of message.lines) log[level](text, stack);
     });
     const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
@@ -259,7 +258,7 @@ class PoolThread implements HandlerThread {
         for (const { level, text, stack } of message.lines) log[level](text, stack);
         return;
       case 'watches':
-        return serveWatches(message.port, this.#parts.watch);
+        return serveWatches(message.port, this.#parts.znodes);
       case 'loaded':
         this.#isLoaded = true;
         loading.delete(this);

@@ -30,7 +30,7 @@ import { type LoadedHandler, unitOf } from './call-handler.ts';
 import { unflatten } from './flat-deliveries.ts';
 import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
 import { Slots } from './slots.ts';
-import { HandlerWatches, relayedWatch } from './watches.ts';
+import { HandlerWatches, relayedZnodes } from './watches.ts';
 
 /** Everything that a thread needs to create its handler. Plain data. */
 export interface HandlerOrigin {
@@ -67,7 +67,7 @@ export type ThreadMessage =
   | { readonly type: 'not loaded'; readonly error: string }
   | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
   | { readonly type: 'lines'; readonly lines: readonly HandlerLine[] }
-  /** The port through which it watches znodes. */
+  /** The port through which it reads and watches znodes. */
   | { readonly type: 'watches'; readonly port: MessagePort }
   /** Its caches have lost so many more items. */
   | { readonly type: 'evicted'; readonly count: number }
@@ -194,13 +194,14 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   // A pool thread is ended from outside: this signal is never aborted.
   const { signal } = sharedAbort();
   const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
-  const relayed = relayedWatch((own) =>
+  const relayed = relayedZnodes((own) =>
     port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
   );
-  const handler = await new HandlerWatches(relayed, context).load((watch) =>
-    recipe.create(checked, { ...context, pipelineNames, watch, cache: threadBudget.cacheAccount() }),
-  );
-  return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock };
+  const watches = new HandlerWatches(relayed.watch, { ...context, ...relayed });
+  const { get } = watches;
+  const own = { ...context, pipelineNames, get, cache: threadBudget.cacheAccount() };
+  const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
+  return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get };
 }
 
 /** Sends the handler's log lines ahead of the next message, or at the end of the turn. */

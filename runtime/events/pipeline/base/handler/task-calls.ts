@@ -147,7 +147,7 @@ export class TaskCalls {
     const { handler } = loaded;
     const { id, name, key, attempt } = task;
     const what = `the stored state of key ${JSON.stringify(key)}`;
-    const context: TaskContext = {
+    const context: TaskContext & Pick<LoadedHandler, 'get'> = {
       id,
       signal,
       attempt,
@@ -156,6 +156,7 @@ export class TaskCalls {
       resumed: valueIn(resumed),
       checkpoint: writes.checkpoint,
       write: writes.write,
+      get: loaded.get,
     };
     signal.throwIfAborted();
     if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');

@@ -1,5 +1,5 @@
 /**
- * `watch` in a handler's context. On the main thread it uses the runtime's own client; a pool thread asks the main thread for it
+ * `get` and `watch` in a handler's context. On the main thread they use the runtime's own client; a pool thread asks the main thread
  * through a port.
  *
  * A handler gets no event before the watches that it started in `create` have their first value. A watch never errors, because a
@@ -12,36 +12,59 @@ import type { Subscriber, Unsubscribable } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import type { Clock, PluginLog } from '../../../../../core/hooks/steps.ts';
 import type { WatchedZnode, WatchZnode } from '../../../../../core/hooks/tree-access.ts';
+import {
+  pathOf,
+  type ZnodeDefinition,
+  type ZnodeReader,
+  type ZnodeSource,
+} from '../../../../../core/hooks/znode-definition.ts';
 import { isOutcome, messageOf } from '../../../../../core/kit/errors.ts';
 import { validatePath } from '../../../../../core/kit/path.ts';
+import { pauseIn, withSafeSubscribers } from '../../../shared/safe-subscribers.ts';
+import { ZnodeValues } from '../../../shared/znode-values.ts';
 
-const AGAIN_MS = 1000;
+interface WatchesOptions {
+  readonly log: PluginLog;
+  readonly clock: Clock;
+  /** Undefined: there is no ensemble. */
+  readonly znodeSource?: ZnodeSource | undefined;
+}
 
-/** The watches of one instance of a handler. */
+const NO_SOURCE: ZnodeSource = {
+  read: () => Promise.reject(new Error('get needs the runtime with its ensemble')),
+  report: async () => {},
+};
+
+/** The watches and reads of one instance of a handler. */
 export class HandlerWatches {
+  readonly get: ZnodeReader['get'];
   readonly #source: WatchZnode | undefined;
   readonly #log: PluginLog;
   readonly #clock: Clock;
-  readonly #open = new Set<Subscriber<WatchedZnode>>();
+  readonly #values: ZnodeValues;
+  readonly #open = new Set<Subscriber<unknown>>();
   /** Subscribers without a first value. */
-  readonly #waiting = new Set<Subscriber<WatchedZnode>>();
+  readonly #waiting = new Set<Subscriber<unknown>>();
   #onKnown = (): void => {};
   #onRefused = (_error: Error): void => {};
+  #isClosed = false;
 
   /** @param source  undefined: there is no ensemble */
-  constructor(source: WatchZnode | undefined, { log, clock }: { readonly log: PluginLog; readonly clock: Clock }) {
+  constructor(source: WatchZnode | undefined, { log, clock, znodeSource = NO_SOURCE }: WatchesOptions) {
     this.#source = source;
     this.#log = log;
     this.#clock = clock;
+    this.#values = new ZnodeValues(znodeSource);
+    this.get = this.#values.get.bind(this.#values);
   }
 
   /** Creates the handler, and waits for the first values. @throws what `create` does; Error if a znode cannot be read */
-  async load<Made>(create: (watch: WatchZnode) => Made | Promise<Made>): Promise<Made> {
+  async load<Made>(create: (watch: ZnodeReader['watch']) => Made | Promise<Made>): Promise<Made> {
     const refused = new Promise<never>((_, reject) => {
       this.#onRefused = reject;
     });
     const loading = async (): Promise<Made> => {
-      const made = await create((path) => this.watch(path));
+      const made = await create(this.#watchSafely.bind(this));
       while (this.#waiting.size > 0) await new Promise<void>((resolve) => (this.#onKnown = resolve));
       return made;
     };
@@ -53,59 +76,65 @@ export class HandlerWatches {
 
   /** Completes all watches. */
   close(): void {
+    this.#isClosed = true;
     for (const subscriber of this.#open) subscriber.complete();
   }
 
   /** Never errors. */
   watch(path: string): Observable<WatchedZnode> {
+    return this.#lasting(path, (states) => states);
+  }
+
+  #watchSafely<Value>(znode: ZnodeDefinition<unknown, Value>): Observable<Value>;
+  #watchSafely(path: string): Observable<WatchedZnode>;
+  #watchSafely(znode: string | ZnodeDefinition): Observable<unknown> {
+    const isTyped = typeof znode === 'object' && znode !== null;
+    const path = isTyped ? pathOf(znode) : znode;
+    const items = this.#lasting<unknown>(path, (states) => (isTyped ? this.#values.watch(znode, states) : states));
+    return withSafeSubscribers(items, { path, log: this.#log, clock: this.#clock });
+  }
+
+  #lasting<Item>(path: string, convert: (states: Observable<WatchedZnode>) => Observable<Item>): Observable<Item> {
     const source = this.#source;
     const problem = typeof path === 'string' ? validatePath(path) : 'expected a string';
     if (problem !== null) throw new RangeError(`cannot watch ${JSON.stringify(path)}: ${problem}`);
     if (source === undefined) throw new Error('watch needs the runtime with its ensemble');
     return new Observable((subscriber) => {
+      if (this.#isClosed) return subscriber.complete();
       this.#open.add(subscriber);
       this.#waiting.add(subscriber);
       subscriber.add(() => {
         this.#open.delete(subscriber);
         this.#markKnown(subscriber);
       });
-      this.#follow(() => source(path), { path, subscriber, problem: null });
+      this.#follow(() => convert(source(path)), { path, subscriber, problem: null });
     });
   }
 
-  #follow(open: () => Observable<WatchedZnode>, { path, subscriber, problem }: ZnodeSubscription): void {
+  #follow<Item>(open: () => Observable<Item>, { path, subscriber, problem }: ZnodeSubscription<Item>): void {
     let logged = problem;
-    const next = (znode: WatchedZnode): void => {
+    const next = (item: Item): void => {
       logged = null;
-      subscriber.next(znode);
+      subscriber.next(item);
       this.#markKnown(subscriber);
     };
     const error = (cause: unknown): void => {
       const message = `cannot watch ${path}: ${messageOf(cause)}`;
       if (!isSessionLoss(cause)) this.#onRefused(new Error(message));
       if (message !== logged) this.#log.warn(`${message}; the last value stays until it works again`);
-      const pause = new AbortController();
-      const stop = (): void => pause.abort(null);
-      subscriber.add(stop);
-      this.#clock.wait(AGAIN_MS, pause.signal).then(
-        () => {
-          subscriber.remove(stop);
-          this.#follow(open, { path, subscriber, problem: message });
-        },
-        () => {}, // unsubscribed
-      );
+      pauseIn(subscriber, this.#clock, () => this.#follow(open, { path, subscriber, problem: message }));
     };
     subscriber.add(open().subscribe({ next, error, complete: () => subscriber.complete() }));
   }
 
-  #markKnown(subscriber: Subscriber<WatchedZnode>): void {
+  #markKnown(subscriber: Subscriber<unknown>): void {
     if (this.#waiting.delete(subscriber)) this.#onKnown();
   }
 }
 
-interface ZnodeSubscription {
+interface ZnodeSubscription<Item> {
   readonly path: string;
-  readonly subscriber: Subscriber<WatchedZnode>;
+  readonly subscriber: Subscriber<Item>;
   /** The error that was logged last. */
   readonly problem: string | null;
 }
@@ -123,16 +152,27 @@ function isSessionLoss(error: unknown): boolean {
   return error instanceof RelayedError ? error.isSessionLoss : isOutcome(error, 'SESSION_EXPIRED');
 }
 
-/** A null path ends the watch. */
-type WatchOrder = { readonly id: number; readonly path: string | null };
+/** What the main thread offers. Both are undefined if there is no ensemble. */
+export interface ServedZnodes {
+  readonly watch: WatchZnode | undefined;
+  readonly znodeSource: ZnodeSource | undefined;
+}
+
+/** Each is answered like an observable. `read` emits once, and `report` only completes. */
+type Order =
+  | { readonly type: 'watch' | 'read'; readonly path: string }
+  | { readonly type: 'report'; readonly invalid: Parameters<ZnodeSource['report']>[0] };
+
+/** A null order ends the earlier one with this id. */
+type WatchOrder = { readonly id: number; readonly order: Order | null };
 
 type WatchNews =
   | { readonly type: 'next'; readonly id: number; readonly znode: WatchedZnode }
   | { readonly type: 'error'; readonly id: number; readonly message: string; readonly isSessionLoss: boolean }
   | { readonly type: 'complete'; readonly id: number };
 
-/** A pool thread's side. @param connect  sends the port to the main thread, at the first watch */
-export function relayedWatch(connect: (port: MessagePort) => void): WatchZnode {
+/** A pool thread's side. @param connect  sends the port to the main thread, at the first use */
+export function relayedZnodes(connect: (port: MessagePort) => void): ServedZnodes {
   const subscribers = new Map<number, Subscriber<WatchedZnode>>();
   let port: MessagePort | null = null;
   let lastId = 0;
@@ -146,17 +186,22 @@ export function relayedWatch(connect: (port: MessagePort) => void): WatchZnode {
       else subscriber?.complete();
     });
   };
-  return (path) =>
+  const ask = (order: Order): Observable<WatchedZnode> =>
     new Observable((subscriber) => {
       const id = ++lastId;
       subscribers.set(id, subscriber);
       port ??= open();
-      port.postMessage({ id, path } satisfies WatchOrder);
+      port.postMessage({ id, order } satisfies WatchOrder);
       return () => {
         subscribers.delete(id);
-        port?.postMessage({ id, path: null } satisfies WatchOrder);
+        port?.postMessage({ id, order: null } satisfies WatchOrder);
       };
     });
+  const znodeSource: ZnodeSource = {
+    read: (path) => new Promise((next, error) => ask({ type: 'read', path }).subscribe({ next, error })),
+    report: (invalid) => ask({ type: 'report', invalid }).forEach(() => {}),
+  };
+  return { watch: (path) => ask({ type: 'watch', path }), znodeSource };
 }
 
 /** A Buffer arrives as a plain Uint8Array. */
@@ -165,22 +210,37 @@ function withBuffer(znode: WatchedZnode): WatchedZnode {
 }
 
 /** The main thread's side. The watches end with the port, and so with the thread. */
-export function serveWatches(port: MessagePort, watch: WatchZnode | undefined): void {
+export function serveWatches(port: MessagePort, served: ServedZnodes): void {
   const subscriptions = new Map<number, Unsubscribable>();
   const send = (news: WatchNews): void => port.postMessage(news);
-  port.on('message', ({ id, path }: WatchOrder) => {
+  port.on('message', ({ id, order }: WatchOrder) => {
     subscriptions.get(id)?.unsubscribe();
     subscriptions.delete(id);
-    if (path === null) return;
+    if (order === null) return;
     const error = (cause: unknown): void =>
       send({ type: 'error', id, message: messageOf(cause), isSessionLoss: isSessionLoss(cause) });
-    if (watch === undefined) return error('there is no ensemble');
     const next = (znode: WatchedZnode): void => send({ type: 'next', id, znode });
-    // Within an observable, a throw of `watch` becomes an error for the thread.
-    const znodes = new Observable<WatchedZnode>((subscriber) => watch(path).subscribe(subscriber));
-    subscriptions.set(id, znodes.subscribe({ next, error, complete: () => send({ type: 'complete', id }) }));
+    const complete = (): void => send({ type: 'complete', id });
+    subscriptions.set(id, respondTo(order, served).subscribe({ next, error, complete }));
   });
   port.once('close', () => {
     for (const subscription of subscriptions.values()) subscription.unsubscribe();
+  });
+}
+
+/** Within an observable, a throw becomes an error for the thread. */
+function respondTo(order: Order, { watch, znodeSource = NO_SOURCE }: ServedZnodes): Observable<WatchedZnode> {
+  return new Observable((subscriber) => {
+    if (watch === undefined) throw new Error('there is no ensemble');
+    if (order.type === 'watch') return watch(order.path).subscribe(subscriber);
+    const responding =
+      order.type === 'report'
+        ? znodeSource.report(order.invalid)
+        : znodeSource.read(order.path).then((znode) => subscriber.next(znode));
+    responding.then(
+      () => subscriber.complete(),
+      (error: unknown) => subscriber.error(error),
+    );
+    return undefined;
   });
 }

@@ -14,6 +14,7 @@ import { deadLetterTopicOf } from '../../../../../core/events/topics/names.ts';
 import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../../core/hooks/tree-access.ts';
+import type { ZnodeSource } from '../../../../../core/hooks/znode-definition.ts';
 import { PluginError } from '../../../../../core/kit/errors.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
@@ -80,6 +81,7 @@ export interface PipelineServices {
   readonly tree: TreeAccess | null;
   /** For handlers; null without an ensemble. */
   readonly watch: WatchZnode | null;
+  readonly znodeSource: ZnodeSource | undefined;
   readonly frameBytesMax: number;
   readonly hooks: HookTable;
   readonly seams: Seams;
@@ -232,7 +234,7 @@ export function logsFor(pipeline: string, services: PipelineServices): PipelineS
 export function contextOf(
   pipeline: string,
   topic: string,
-  { directory, seams, draining, eventLog, brokerGroups, tree, watch, sharing }: PipelineServices,
+  { directory, seams, draining, eventLog, brokerGroups, tree, watch, znodeSource, sharing }: PipelineServices,
 ): StepContext {
   const { log, clock } = seams;
   return {
@@ -247,7 +249,7 @@ export function contextOf(
     workAccount: () => threadBudget.workAccount(),
     ...(brokerGroups === null ? {} : { brokerGroups }),
     ...(tree === null ? {} : { tree }),
-    ...(watch === null ? {} : { watch }),
+    ...(watch === null ? {} : { watch, znodeSource }),
     ...(sharing === null ? {} : { neighbours: sharing.neighbours }),
   };
 }

@@ -8,6 +8,7 @@ import { RequestError, type RequestOptions } from '../../../../../core/events/re
 import { noSuchPipeline } from '../../../../../core/events/results/unknown-pipeline.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../../core/hooks/tree-access.ts';
+import type { ZnodeSource } from '../../../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
@@ -53,6 +54,8 @@ export interface RunningOptions {
   readonly tree?: TreeAccess;
   /** For handlers that watch znodes. */
   readonly watch?: WatchZnode;
+  /** For handlers that read znodes. */
+  readonly znodeSource?: ZnodeSource;
   readonly seams?: Seams;
   /** Default: nothing was stored before. */
   readonly catalog?: CatalogAccess;
@@ -116,6 +119,7 @@ export class RunningPipelines {
       brokerGroups: brokerGroups === null ? null : () => brokerGroups(seams, this.closing.signal),
       tree,
       watch: options.watch ?? null,
+      znodeSource: options.znodeSource,
       frameBytesMax: config.ensemble.maxFrameBytes,
       hooks: loader.hooks,
       seams,

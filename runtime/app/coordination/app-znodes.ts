@@ -1,0 +1,134 @@
+/** The caller's side of `get`, `set` and `watch`. It has the schemas, and leaves the znodes to the operations of the table. */
+
+import { decodeData, encodeValue, pathOf, type ZnodeDefinition } from '../../../core/hooks/znode-definition.ts';
+import { hasCode } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import { SerialQueues } from '../../../core/kit/serial-queue.ts';
+import type { ZnodeState } from '../../client/watches/observe.ts';
+import { pauseIn } from '../../events/shared/safe-subscribers.ts';
+import type { Seams } from '../../events/shared/seams.ts';
+import { describeInvalid, stringOf, ZnodeValues } from '../../events/shared/znode-values.ts';
+import { Observable } from '../../kit/rxjs.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
+import type { SentZnode } from './znode-host.ts';
+
+/** Each conflict means that another writer has succeeded, so only an overloaded znode gets this far. */
+const CONFLICTS_MAX = 1000;
+
+export interface ZnodeCalls {
+  perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>>;
+  observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
+  /** Whether the operations run in this process now, and so write to its log. */
+  isHost(): boolean;
+  readonly seams: Required<Seams>;
+}
+
+type ServedState = ZnodeState & { readonly server: string };
+
+export class AppZnodes {
+  readonly #calls: ZnodeCalls;
+  readonly #values: ZnodeValues;
+  /** Keeps the order of this process's writes, and keeps its functions from conflicting with each other. */
+  readonly #writes = new SerialQueues<string>();
+
+  constructor(calls: ZnodeCalls) {
+    this.#calls = calls;
+    this.#values = new ZnodeValues({
+      read: (path) => this.#read(path),
+      async report(invalid) {
+        if (!calls.isHost()) calls.seams.log.warn(describeInvalid(invalid));
+        // A read-only page refuses it. This process has logged it then.
+        await calls.perform('reportZnode', invalid).catch(() => {});
+      },
+    });
+  }
+
+  get(znode: string | ZnodeDefinition): Promise<unknown> {
+    return this.#values.get(znode);
+  }
+
+  watch(znode: ZnodeDefinition): Observable<unknown> {
+    return this.#values.watch(znode, this.#served(znode.path));
+  }
+
+  states(path: string): Observable<ZnodeState> {
+    return new Observable((subscriber) => {
+      let lastZxid: number | null | undefined;
+      const next = ({ server: _, ...state }: ServedState): void => {
+        const zxid = state.stat?.mzxid ?? null;
+        if (zxid !== lastZxid) subscriber.next(state);
+        lastZxid = zxid;
+      };
+      const error = (cause: unknown): void => subscriber.error(cause);
+      return this.#served(path).subscribe({ next, error, complete: () => subscriber.complete() });
+    });
+  }
+
+  set(znode: string | ZnodeDefinition, given: unknown): Promise<unknown> {
+    const path = pathOf(znode);
+    if (typeof given === 'function') return this.#writes.run(path, () => this.#update(znode, (now) => given(now)));
+    // At once, because the caller may change the object while the write waits.
+    const encoding = encode(znode, given);
+    encoding.catch(() => {});
+    return this.#writes.run(path, async () => {
+      const { text, value } = await encoding;
+      await this.#calls.perform('setZnode', { path, text });
+      return value;
+    });
+  }
+
+  async #update(znode: string | ZnodeDefinition, change: (current: unknown) => unknown): Promise<unknown> {
+    const path = pathOf(znode);
+    for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
+      const state = await this.#read(path);
+      const { text, value } = await encode(znode, await change(await currentOf(znode, state)));
+      if (await this.#calls.perform('setZnode', { path, text, version: state.stat?.version ?? -1 })) return value;
+    }
+    throw new Error(`znode ${path} was not set: other writers were faster ${CONFLICTS_MAX} times in a row`);
+  }
+
+  async #read(path: string): Promise<ServedState> {
+    return stateOf(path, await this.#calls.perform('getZnode', { path }));
+  }
+
+  #served(path: string): Observable<ServedState> {
+    const { observe, seams } = this.#calls;
+    return new Observable((subscriber) => {
+      let hasWarned = false;
+      const error = (cause: unknown): void => {
+        if (!isOfOlderVersion(cause)) return subscriber.error(cause);
+        if (!hasWarned) seams.log.warn(`the watch of ${path} waits until this version of Threadkeeper has taken over`);
+        hasWarned = true;
+        pauseIn(subscriber, seams.clock, follow);
+      };
+      const next = (sent: SentZnode): void => subscriber.next(stateOf(path, sent));
+      const observer = { next, error, complete: () => subscriber.complete() };
+      const follow = (): void => subscriber.add(observe('watchZnode', { path }).subscribe(observer));
+      follow();
+    });
+  }
+}
+
+/** During the deploy that first uses coordination, the owner or the worker may not know its requests. */
+export function isOfOlderVersion(error: unknown): boolean {
+  return hasCode(propertiesOf(error).cause, 'UNKNOWN_REQUEST');
+}
+
+function stateOf(path: string, { data, stat, server }: SentZnode): ServedState {
+  if (stat === null) return { type: 'absent', path, data: null, stat, server };
+  return { type: 'present', path, data: data === null ? null : Buffer.from(data, 'base64'), stat, server };
+}
+
+/** Computing from the default would silently replace what somebody has mistyped, such as a whole list or a counter. */
+async function currentOf(znode: string | ZnodeDefinition, state: ZnodeState): Promise<unknown> {
+  if (typeof znode === 'string') return stringOf(state);
+  const decoded = await decodeData(znode, state.data);
+  if ('value' in decoded) return decoded.value;
+  throw new TypeError(`znode ${znode.path} has an invalid value (${decoded.problem}): set a valid one first`);
+}
+
+async function encode(znode: string | ZnodeDefinition, given: unknown): Promise<{ text: string; value: unknown }> {
+  if (typeof znode !== 'string') return await encodeValue(znode, given);
+  if (typeof given === 'string') return { text: given, value: given };
+  throw new TypeError(`znode ${znode}: expected a string, found ${typeof given}. For JSON, use defineZnode`);
+}
