@@ -173,6 +173,8 @@ export interface HandlerDefinition<
    * state.
    */
   readonly state?: StandardSchema<unknown, State> | true;
+  /** Options for the generator `cron`, each with its own `key` and with `catchUp`. Together they become its pipeline's generator. */
+  readonly schedules?: readonly object[] | undefined;
   /** Enables the handler's `onFailure`. Default false. */
   readonly failures?: boolean;
   /** Enables tasks, and state too. Default false. */
@@ -224,7 +226,7 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
 
 const HANDLER_OPTIONS = [
   ...['create', 'topic', 'concurrency', 'timeoutMs', 'retry', 'limits', 'limiter', 'priorities'],
-  ...['state', 'failures', 'tasks', 'entries', 'labels', 'view', 'keepHandledMs', 'file', 'threads'],
+  ...['state', 'failures', 'tasks', 'entries', 'labels', 'view', 'keepHandledMs', 'schedules', 'file', 'threads'],
 ];
 
 /** Defines a plugin that provides one handler under the plugin's name. */
@@ -289,6 +291,7 @@ export function defineHandler<
     entries,
     labels,
     view,
+    schedules: definition.schedules,
     defaults: { timeoutMs, retry, limits, limiter, priorities, threads },
   };
   const reads = topic === undefined ? {} : { readsTopic: typeof topic === 'string' ? topic : topic.name };

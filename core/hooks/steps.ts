@@ -130,6 +130,8 @@ export interface StepContext {
    * Absent if no other process can run the generator.
    */
   readonly standbySince?: number;
+  /** @internal For a generator that starts runs: the options of the others of its kind that start them on its topic. */
+  readonly siblings?: readonly unknown[];
   /**
    * For generators: the best batch size when many events are due. This many events fit into one transaction with their
    * checkpoint, and into `overflowMax` if that applies. Absent for other steps.
@@ -704,6 +706,8 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly concurrency?: number | undefined;
   /** For handlers: the `keepHandledMs` of a topic that their pipeline creates. */
   readonly keepHandledMs?: number | undefined;
+  /** For handlers: see `HandlerDefinition.schedules`. */
+  readonly schedules?: readonly object[] | undefined;
   /** For handlers: defaults for more of the pipeline's settings. */
   readonly defaults?: HandlerDefaults | undefined;
   /** For handlers: enables state and timers for each key. A schema also validates the state. Default: no state. */

@@ -29,6 +29,7 @@ import {
   type PluginLog,
   text,
   timeZone,
+  type ValuesOf,
 } from 'threadkeeper/plugin';
 
 /** The longest single wait, so that a clock that was set is noticed, and because timers of Node.js end at 2^31 ms. */
@@ -41,7 +42,7 @@ const AHEAD_MS_MAX = 86_400_000;
 const RECORDED_MS_MIN = 10_000;
 const LOG_EVERY_MS = 60_000;
 
-const options = fields({
+const OPTIONS = {
   /** Cron pattern: five fields, six with seconds first, or a nickname such as `@hourly`. */
   schedule: checked(text(), scheduleFault),
   /** IANA name of a time zone. */
@@ -50,7 +51,7 @@ const options = fields({
   type: text('cron'),
   /** Key of the events, which a handler with state needs. */
   key: optional(text()),
-  /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. */
+  /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. A key that another pipeline's tick could have too ends in `@<pipeline>`. */
   keyPerTick: flag(false),
   /** The data of each event. */
   data: json(),
@@ -58,16 +59,20 @@ const options = fields({
   catchUp: number({ min: 0, max: 10_000, whole: true, otherwise: 0 }),
   /** Stop after this many events; with `catchUp`, the count includes earlier runs of the process. */
   count: optional(number({ min: 1, whole: true })),
-});
+};
+
+type Options = ValuesOf<typeof OPTIONS>;
 
 export default defineGenerator({
   name: 'cron',
-  options,
+  options: fields(OPTIONS),
   generate(
     { schedule, timezone, type, data, count, catchUp, key, keyPerTick },
-    { clock, log, signal, checkpoint, standbySince },
+    { clock, log, signal, checkpoint, standbySince, pipeline, siblings = [] },
   ) {
-    const calendar = new Calendar(new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' }), clock);
+    const calendar = new Calendar(cronOf({ schedule, timezone }), clock);
+    // The runtime has checked their options with the same schema.
+    const rivals = (siblings as readonly Options[]).filter((one) => one.keyPerTick && one.key === key).map(cronOf);
     const hasCheckpoints = standbySince !== undefined || catchUp > 0;
     const before = hasCheckpoints ? reachedBy(checkpoint, clock.now()) : NOTHING;
     const missed = new MissedTimes({ calendar, catchUp, log, clock }, checkpoint);
@@ -102,7 +107,8 @@ export default defineGenerator({
         calendar.fired(due);
         const lastMs = due.getTime();
         const time = due.toISOString();
-        const partitionkey = keyPerTick ? [key ?? [], time].flat().join('/') : key;
+        const isShared = rivals.some((rival) => rival.nextRun(new Date(lastMs - 1))?.getTime() === lastMs);
+        const partitionkey = keyPerTick ? [key ?? [], isShared ? `${time}@${pipeline}` : time].flat().join('/') : key;
         const event = {
           type,
           time,
@@ -119,6 +125,10 @@ export default defineGenerator({
     })();
   },
 });
+
+function cronOf({ schedule, timezone }: Pick<Options, 'schedule' | 'timezone'>): Cron {
+  return new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' });
+}
 
 /** A schedule's progress. */
 interface ScheduleProgress {

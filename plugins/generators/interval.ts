@@ -22,7 +22,7 @@ const options = fields({
   type: text('tick'),
   /** Key of the events, which a handler with state needs. */
   key: optional(text()),
-  /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. */
+  /** Gives each event its own key, so that it can start a workflow's run: its time, or `<key>/<time>`. A key that another pipeline's tick could have too ends in `@<pipeline>`. */
   keyPerTick: flag(false),
   /** Stop after this many events. */
   count: optional(number({ min: 1, whole: true })),
@@ -31,7 +31,13 @@ const options = fields({
 export default defineGenerator({
   name: 'interval',
   options,
-  async *generate({ everyMs, type, count, key, keyPerTick }, { clock, signal, log, checkpoint }) {
+  async *generate(
+    { everyMs, type, count, key, keyPerTick },
+    { clock, signal, log, checkpoint, pipeline, siblings = [] },
+  ) {
+    // The runtime has checked their options with the same schema.
+    const others = siblings as readonly { readonly key: string | null; readonly keyPerTick: boolean }[];
+    const suffix = others.some((one) => one.keyPerTick && one.key === key) ? `@${pipeline}` : '';
     const isDurable = everyMs >= DURABLE_MS_MIN;
     const sinceMs = sinceMsIn(checkpoint);
     const passedMs = isDurable && sinceMs !== null ? Math.max(0, clock.now() - sinceMs) : 0;
@@ -54,7 +60,7 @@ export default defineGenerator({
       made += 1;
       const atMs = clock.now() - (clock.elapsedMs() - dueMs);
       const time = new Date(atMs).toISOString();
-      const partitionkey = keyPerTick ? [key ?? [], time].flat().join('/') : key;
+      const partitionkey = keyPerTick ? [key ?? [], time + suffix].flat().join('/') : key;
       const event = { type, ...(partitionkey === null ? {} : { partitionkey }), time, data: { tick } };
       yield isDurable ? { events: [event], checkpoint: { sinceMs: made === count ? null : atMs } } : event;
     }

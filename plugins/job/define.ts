@@ -28,6 +28,7 @@ import { JobHandler } from './handler.ts';
 import { IF_OPEN } from './phases.ts';
 import { readerOf } from './reader.ts';
 import type { KeepTimes } from './record.ts';
+import { cronOptionsOf, faultInSchedule, type JobSchedule } from './schedule.ts';
 import type { Rules } from './turn.ts';
 import { viewOf } from './view.ts';
 
@@ -55,6 +56,11 @@ export interface JobSettings<Topic extends TopicRef = string, Options = undefine
    * not begun, and otherwise runs next. `reschedule` also takes the new due time. `ignore` drops the start.
    */
   readonly ifOpen?: 'update' | 'reschedule' | 'ignore' | undefined;
+  /**
+   * Starts the job at these times: a cron pattern in UTC, or a list of schedules. Each schedule has one key, so its jobs never overlap.
+   * Times that are missed while no worker runs give one job.
+   */
+  readonly schedule?: string | readonly JobSchedule<NoInfer<StartData<Topic, Input>>>[] | undefined;
   /** Ordinary code, which runs at least once, and returns JSON. */
   run(
     event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
@@ -90,7 +96,7 @@ export function defineJob<
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
 >(definition: JobOptions<Topic, Options, Input, Result>): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
-  const fault = faultInSettings(definition) ?? faultIn(definition);
+  const fault = faultInSettings(definition) ?? faultIn(definition) ?? faultInSchedule(definition.schedule);
   if (fault !== null) throw new TypeError(`job ${name} ${fault}`);
   const rules: Rules = {
     name,
@@ -113,10 +119,11 @@ export function defineJob<
     priorities: true,
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
+    schedules: cronOptionsOf(definition.schedule, startOn),
     view: { ...viewOf(rules), ...readsOf(readerOf(rules)) },
     create: (options: Options, context: HandlerContext) => new JobHandler(withOptions(options), context),
   };
-  const known = [...COMMON_OPTIONS, 'timeoutMs', 'ifOpen'];
+  const known = [...COMMON_OPTIONS, 'timeoutMs', 'ifOpen', 'schedule'];
   return warnOfUnknownOptions(runPluginOf(definition, handler, true), definition, known);
 }
 

@@ -24,7 +24,7 @@ interface OldHead extends Omit<WorkflowRun, 'steps' | 'early'> {
   readonly number?: number;
   readonly retries?: number;
   readonly retry?: string;
-  readonly held?: { readonly error: string };
+  readonly held?: { readonly error: string; readonly stack?: string };
   readonly replacedUpTo?: number;
   readonly deadStart?: string;
   readonly refusedAtMs?: number;
@@ -97,7 +97,7 @@ function jobOf(head: OldHead, { start, result }: OldEntries, entries: readonly E
   return head.status === 'running' ? { ...job, phase: 'failed', error: WAS_WORKFLOW, dueAtMs: undefined } : job;
 }
 
-function withTask(job: Job, { retries, retry }: OldHead, steps: readonly OldStep[]): Job {
+function withTask(job: Job, { retries, retry, held }: OldHead, steps: readonly OldStep[]): Job {
   const run = steps.find(({ name }) => name === 'run');
   const isRequeued = job.phase === 'queued' && run?.task !== undefined && run.lastAttempt === 0;
   return {
@@ -107,6 +107,7 @@ function withTask(job: Job, { retries, retry }: OldHead, steps: readonly OldStep
     run: job.run && { ...job.run, isExhausted: run?.isExhausted },
     checkpoint: run?.checkpoint === undefined ? undefined : { value: run.checkpoint },
     retries,
+    heldStack: held?.stack,
     hasBegun: job.phase === 'queued' && !isRequeued ? true : undefined,
     wantsRetry: retry === 'requested' || undefined,
   };

@@ -65,6 +65,8 @@ export interface Job extends Next {
   result?: Value | undefined;
   /** Why it has failed, is cancelled or is held. */
   error?: string | undefined;
+  /** Of a hold that data format 10 has stored. */
+  readonly heldStack?: string | undefined;
   retries?: number | undefined;
   /** It is retried once `onFailure` has ended. */
   wantsRetry?: true | undefined;

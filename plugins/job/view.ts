@@ -41,7 +41,13 @@ export function viewOf(rules: Rules): StateView {
 
 export function show(record: JobRecord, key: ViewedKey): WorkflowRun {
   const { job } = record;
-  const common = { workflow: record.queue, version: 1, isJob: true as const, callers: [], steps: [], early: [] };
+  const common = {
+    workflow: record.queue,
+    ...(job && { version: 1, isJob: true as const }),
+    callers: [],
+    steps: [],
+    early: [],
+  };
   const refusal = shownRefusal(record);
   if (refusal !== undefined) {
     const { error, atMs } = refusal;
@@ -56,7 +62,14 @@ export function show(record: JobRecord, key: ViewedKey): WorkflowRun {
     ...common,
     status: statusOf(phase),
     undoing: phase === 'failing' ? 'failed' : phase === 'cancelling' ? 'cancelled' : undefined,
-    ...{ id: start.id, startedAtMs, endedAtMs, dueAtMs, error, stack: job.run?.stack },
+    ...{
+      id: start.id,
+      startedAtMs,
+      endedAtMs,
+      dueAtMs,
+      error,
+      stack: phase === 'held' ? job.heldStack : job.run?.stack,
+    },
     callers: [...(job.callers ?? [])],
     parent: parentOf(start.event),
     event: data === undefined ? start.event : { ...start.event, data },

@@ -1,6 +1,7 @@
 /** The entry point `threadkeeper/workflow`: jobs, and workflows as plain async functions. It uses only the public plugin API. */
 
 export { defineJob, type JobContext, type JobOptions, type JobSettings } from '../job/define.ts';
+export type { JobSchedule } from '../job/schedule.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 export type { RunPlugin, RunSettings, StartData, StartEvent } from '../runs/definition.ts';
 export type { ResultOptions, RunsRuntime } from '../runs/run-queries.ts';

@@ -71,7 +71,7 @@ export const PROCESS_REQUESTS = {
     {},
     (_, { host }): Promise<readonly ReplicaConnections[]> => host.connections(CONNECTIONS_MAX),
   ),
-  schedules: answered('read', {}, (_, { host }) => host.pipelines.config.pipelines.flatMap(scheduleOf)),
+  schedules: answered('read', {}, (_, { host }) => host.pipelines.config.pipelines.flatMap(schedulesOf)),
 } satisfies AdminRequestGroup<Runtime>;
 
 async function overviewOf(host: Runtime): Promise<Overview> {
@@ -88,15 +88,18 @@ async function overviewOf(host: Runtime): Promise<Overview> {
   };
 }
 
-/** The schedule of a pipeline with a `cron` generator, whose options were checked at its start. */
-function scheduleOf({ name, generator }: PipelineConfig): readonly Schedule[] {
-  if (generator?.use !== 'cron') return [];
-  const options: Partial<Record<string, unknown>> = { ...(generator.options as object) };
+/** Of a pipeline with a `cron` generator, whose options were checked at its start. A job's definition gives it a list of them. */
+function schedulesOf({ name, generator }: PipelineConfig): readonly Schedule[] {
+  return generator?.use === 'cron' ? [generator.options].flat().map((options) => scheduleOf(name, options)) : [];
+}
+
+function scheduleOf(name: string, given: unknown): Schedule {
+  const options: Partial<Record<string, unknown>> = { ...(given as object) };
   const schedule = String(options.schedule);
   const timezone = String(options.timezone ?? 'UTC');
   const due = new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' }).nextRuns(
     DUE_MAX,
     new Date(wallMs()),
   );
-  return [{ pipeline: name, schedule, timezone, due: due.map((time) => time.getTime()) }];
+  return { pipeline: name, schedule, timezone, due: due.map((time) => time.getTime()) };
 }

@@ -14,6 +14,7 @@ import type { StepKind, StepTable } from '../../../../../core/hooks/plugin-hooks
 import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../../core/hooks/steps.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../../core/kit/nearest-name.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { namedLog } from '../../../shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../shared/seams.ts';
@@ -31,6 +32,7 @@ import { withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
 import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
 import { scheduleWarnings } from './schedule-warnings.ts';
+import { schedulesRecipe } from './schedules.ts';
 
 const SLOW_CREATE_MS = 10_000;
 /** Only a warning: a call of the app in `create` works unless it is awaited, and nothing shows whether it is. */
@@ -86,6 +88,8 @@ interface HandlerFactory {
   readonly hasTasks: boolean;
   readonly keepHandledMs?: number | undefined;
   readonly view: KeyDeclarations['view'];
+  readonly startOn: string | undefined;
+  readonly schedules: StepRecipe<Handler>['schedules'];
   open(context: StepContext): Promise<HandlerRunner>;
 }
 
@@ -129,7 +133,9 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   for (const [index, pipeline] of config.pipelines.entries()) {
     const writtenAt = config.pipelines.findIndex(({ name }) => handlerPipelineOf(name) === pipeline.name);
     const key = `pipelines[${pipeline.handler?.order === 'key' && writtenAt >= 0 ? writtenAt : index}]`;
-    const { generator: from, propagator: by, handler: to } = pipeline;
+    const { propagator: by, handler: to } = pipeline;
+    // A program may reload a copy of the running configuration, which has the schedules of the last definition.
+    const from = pipeline.generator?.isOfHandler ? null : pipeline.generator;
     const { hooks } = loader;
     const generator =
       from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
@@ -148,17 +154,64 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
       const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
       problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: 'memory' });
     }
+    const own = await checkSchedules(options, handler, { key, isTaken: from !== null }, problems);
+    const settings =
+      handler === null || handler.config === to ? null : { handler: handler.config, handling: handler.config };
+    const source = own?.config ?? from;
     const applied =
-      handler === null || handler.config === to
-        ? pipeline
-        : { ...pipeline, handler: handler.config, handling: handler.config };
-    if (propagator !== null) checked.push({ config: applied, generator, propagator, operators, handler });
+      settings === null && source === pipeline.generator ? pipeline : { ...pipeline, ...settings, generator: source };
+    if (propagator !== null)
+      checked.push({ config: applied, generator: own?.step ?? generator, propagator, operators, handler });
   }
   loader.hooks.seal();
   // Many topics can have one propagator, and so one problem.
   const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
-  return { pipelines: checked, topics: checkedTopics(config, checked, propagators) };
+  const pipelines = checked.map((one) => withSiblings(one, checked));
+  return { pipelines, topics: checkedTopics(config, checked, propagators) };
+}
+
+/** The generator for the `schedules` of a handler's definition. @param isTaken  the pipeline has a generator already */
+async function checkSchedules(
+  assemble: AssembleOptions,
+  handler: HandlerFactory | null,
+  { key, isTaken }: { readonly key: string; readonly isTaken: boolean },
+  problems: ConfigProblem[],
+): Promise<{ readonly config: StepConfig; readonly step: CheckedStep<Generator> } | null> {
+  const schedules = handler?.schedules ?? [];
+  const { origin, loader } = assemble;
+  if (isTaken && schedules.length > 0) {
+    const expected = `no generator, because ${handler?.name} has a schedule: remove it, or give it a pipeline of its own`;
+    problems.push({ origin, key: `${key}.generator`, expected, found: null });
+  }
+  const steps: (CheckedStep<Generator> | null)[] = [];
+  for (const [at, options] of schedules.entries()) {
+    const place = `${key}.handler.schedule[${at}]`;
+    steps.push(await checkStep(assemble, loader.hooks.generator, { use: 'cron', options }, place, problems));
+  }
+  const [cron] = steps;
+  if (cron == null) return null;
+  const step = { ...cron, recipe: schedulesRecipe(cron.recipe), options: steps.map((one) => one?.options) };
+  return { config: { use: 'cron', options: schedules, isOfHandler: true }, step };
+}
+
+/** Tells a generator that starts runs of the others of its kind that do so on its topic. */
+function withSiblings(pipeline: CheckedPipeline, all: readonly CheckedPipeline[]): CheckedPipeline {
+  const { generator, config } = pipeline;
+  if (generator === null) return pipeline;
+  const ofTopic = all.filter((one) => one.config.topic === config.topic);
+  const { type } = propertiesOf(generator.options);
+  if (type === undefined || !ofTopic.some(({ handler }) => handler?.startOn === type)) return pipeline;
+  const siblings = ofTopic.flatMap(({ generator: other }) =>
+    other !== generator && other?.name === generator.name && propertiesOf(other.options).type === type
+      ? [other.options]
+      : [],
+  );
+  const create: StepRecipe<Generator>['create'] = (options, context) =>
+    generator.recipe.create(options, { ...context, siblings });
+  return siblings.length === 0
+    ? pipeline
+    : { ...pipeline, generator: { ...generator, recipe: { ...generator.recipe, create } } };
 }
 
 function checkedTopics(
@@ -331,8 +384,8 @@ async function checkHandler(
     const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
     return new SlotRunner({ ...config, ...facts, ...inline, startOn, host, log, contextsOf, startTimer });
   };
-  const { view, keepHandledMs } = recipe;
-  return { name, plugin, config, pool, warnings, ...facts, view, keepHandledMs, open };
+  const { view, keepHandledMs, schedules } = recipe;
+  return { name, plugin, config, pool, warnings, ...facts, view, keepHandledMs, startOn, schedules, open };
 }
 
 /** A warning if `perKey.concurrent` is above 1 for a handler without tasks, where it has no effect. Otherwise null. */

@@ -13,6 +13,8 @@ export interface StepConfig {
   /** The plugin itself, if a program passed it instead of a name or path. `use` is then its name. */
   readonly inline?: Plugin;
   readonly options: unknown;
+  /** The generator stands for the `schedules` of the handler's definition, and its `options` are their list. */
+  readonly isOfHandler?: true;
 }
 
 /** A handler as one function: it is called for each event. */

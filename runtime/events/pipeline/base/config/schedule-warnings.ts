@@ -16,7 +16,7 @@ export function scheduleWarnings(
 ): string[] {
   if (startOn === undefined || operators.length > 0) return [];
   return pipelines.flatMap(({ name, generator, topic: target }) => {
-    if (target !== topic || !DEFAULT_TYPES.has(generator?.use)) return [];
+    if (target !== topic || generator?.isOfHandler || !DEFAULT_TYPES.has(generator?.use)) return [];
     const { type = DEFAULT_TYPES.get(generator?.use), key, keyPerTick } = propertiesOf(generator?.options);
     // Such ticks may be for a run that waits for them.
     if (key != null && !keyPerTick && type !== startOn) return [];
