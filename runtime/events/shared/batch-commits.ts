@@ -17,6 +17,8 @@ export interface NotingSubscription extends Subscription {
   seeksBackOf?(partition: number): SeeksBack | undefined;
   /** What the group has settled, also in another member's partition. Null if that is not known yet. */
   positionOf?(partition: number): Promise<GroupPosition | null>;
+  /** False only if no event that is still to be pulled has a `priority`. */
+  mayHavePriority?(): boolean;
   readonly positions?: Positions;
 }
 

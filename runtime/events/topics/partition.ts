@@ -132,6 +132,8 @@ export class Partition {
   readonly #heldMarkers: (() => void)[] = [];
   #markerPause: Promise<void> | null = null;
   #committedEnd = 0;
+  /** The latest offsets that were all written from here, and have no event with a `priority`. */
+  #plain: LogRange = { first: 0, next: 0 };
   /** Whether readers may see more than the owner has reported: markers were sent since, or its reports are spaced out. */
   #mayShowMore = false;
   /** Called after each change: listeners wait for an owner, or for events. */
@@ -244,6 +246,13 @@ export class Partition {
     if (opening === null || isDeepStrictEqual(rules, opening.spaceRules ?? NO_SPACE_RULES)) return;
     opening.spaceRules = rules;
     opening.link.setSpaceRules(opening.handle, rules).catch(() => {}); // the next owner gets them too
+  }
+
+  /** False only if no visible event from this offset on has a `priority`. Earlier processes and Kafka clients may have written any. */
+  mayHavePriority(from: number): boolean {
+    const { first, next } = this.#plain;
+    // While a batch is in flight, the owner's news of it may come before its answer.
+    return from < this.highWater && (from < first || (this.highWater > next && this.#queue.isAtRest));
   }
 
   enqueue(item: ProduceItem): void {
@@ -548,6 +557,8 @@ export class Partition {
   #onWritten(batch: WriteBatch<ProduceItem>, written: CommittedBatch): void {
     if (!this.#queue.answered(batch)) return;
     const { bytes, first, next } = written;
+    const hasPriority = batch.items.some(({ events }) => events.some(({ priority }) => priority !== undefined));
+    this.#plain = { first: hasPriority ? next : first === this.#plain.next ? this.#plain.first : first, next };
     // Directly after the visible events, and outside of transactions: readers see it at once.
     const isNext = this.highWater <= first && this.jumps.count(this.highWater, first) === 0;
     const isSeen = !batch.stamp.isTransactional && isNext;

@@ -155,6 +155,12 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
     return this.#options.group.lags();
   }
 
+  mayHavePriority(): boolean {
+    for (const { partition, tracker } of this.cursors.values())
+      if (partition.mayHavePriority(tracker.offsets.next)) return true;
+    return false;
+  }
+
   async offsetsOf(partition: number): Promise<PartitionOffsets> {
     const cursor = this.cursor(partition);
     const end = (await cursor?.partition.visibleEnd()) ?? null;

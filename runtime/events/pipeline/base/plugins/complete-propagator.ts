@@ -66,6 +66,7 @@ export function completeSubscription(given: NotingSubscription) {
     seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
     keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
     seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),
+    mayHavePriority: () => given.mayHavePriority?.() ?? true,
     isFull: () => given.isFull?.() === true,
     problem: () => given.problem?.() ?? null,
     joined: () => given.joined?.() ?? Promise.resolve(),

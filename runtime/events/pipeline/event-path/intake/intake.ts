@@ -365,7 +365,22 @@ export class Intake {
 
   /** With tenants or priorities, moves what waits to the index, so that the events behind it can be read. */
   readAhead({ elapsedMs }: Instant): void {
-    this.scheduler.fair?.shelve(elapsedMs, this.#room < this.settings.inFlightMax / 2 || !this.hasRoom);
+    const { fair, isCrowded } = this.scheduler;
+    if (fair === null) return;
+    const { hasTasks, fairness } = this.settings;
+    // Such a handler's events are quick, and its slow work waits in the store anyway. So only an urgent event is worth the writes.
+    const isNeedless = hasTasks && fairness?.perTenant === null && !isCrowded && !this.subscription.mayHavePriority();
+    if (isNeedless) fair.postponeShelving(elapsedMs);
+    else fair.shelve(elapsedMs, this.#isShortOfCredits);
+  }
+
+  /** Whether an event with a `priority` may be unread because the events before it hold the credits. */
+  get mayHoldUpPriority(): boolean {
+    return this.settings.fairness?.priorities === true && this.#isShortOfCredits && this.subscription.mayHavePriority();
+  }
+
+  get #isShortOfCredits(): boolean {
+    return this.#room < this.settings.inFlightMax / 2 || !this.hasRoom;
   }
 
   /** Call it after every change. */

@@ -14,7 +14,6 @@ import type { StoredTask, TaskChange } from '../../../../../core/events/tasks/ta
 import type { Clock } from '../../../../../core/hooks/steps.ts';
 import { addressOf, type Commit, type CommitPart, type HeldCommits } from '../../event-path/commit/commit.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
-import { taskCountsOf } from './task-status.ts';
 
 /** How long a call may run before its task is stored. With more slots, each call waits longer for the thread. */
 const HOLD_MS = { min: 25, perSlot: 1, max: 250 };
@@ -22,7 +21,7 @@ const HOLD_MS = { min: 25, perSlot: 1, max: 250 };
  * Held starts keep their credits, so they may wait for slots only while that is about as fast as storing them. Each task that begins
  * lets them wait this much longer, up to `HOLD_MS.max` ahead.
  */
-const WAIT_MS_PER_TASK = 1;
+const WAIT_MS_PER_TASK = 2;
 /** Behind more stored tasks than this, a start does not wait. */
 const STORED_MAX = 4096;
 
@@ -156,8 +155,10 @@ export class EagerStarts implements CommitPart {
     const { intake } = this.#options;
     const first = this.#firstWaiting;
     if (elapsedMs >= this.#waitUntilMs || first === null || needsSorting(first, intake)) return false;
-    const { open, delayed = 0 } = taskCountsOf(intake);
-    return open - delayed <= STORED_MAX;
+    let stored = 0;
+    for (const { tasks } of Object.values(intake.store.mirror.counts.partitions))
+      stored += (tasks?.open ?? 0) - (tasks?.delayed ?? 0);
+    return stored <= STORED_MAX && !intake.mayHoldUpPriority;
   }
 
   /** Lets the key's held result go to the store, if it has one. */

@@ -43,7 +43,16 @@ export function valueRecordsOf(chars: number): number {
 export type TaskIntake = StoreView &
   Pick<
     Intake,
-    'pipeline' | 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads' | 'settings'
+    | 'pipeline'
+    | 'scheduler'
+    | 'topic'
+    | 'guard'
+    | 'partitionOf'
+    | 'stillOwns'
+    | 'loadOf'
+    | 'loads'
+    | 'settings'
+    | 'mayHoldUpPriority'
   >;
 
 /** A change of a task that is committed by itself. */

@@ -141,6 +141,17 @@ t(
   },
 );
 
+t('instant eager tasks do not keep an urgent event unread behind their backlog', async () => {
+  const options = { settings: { concurrency: 4, priorities: true }, pipeline: { inFlightMax: 50 } };
+  const { rig, clock, starts } = await withEagerTasks(lasting(1), options);
+  await rig.pipelines.pause('p');
+  await rig.publish(keys(300));
+  await rig.publish(['urgent'], { priority: 1 });
+  await rig.pipelines.resume('p');
+  await clock.advance(2);
+  assert.ok(starts.includes('urgent'), String(starts));
+});
+
 const LIMITS = {
   'its rate': { settings: { limits: { perSecond: 1, burst: 1 } } },
   'limits.concurrent': { settings: { limits: { concurrent: 1 } } },
