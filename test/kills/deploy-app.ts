@@ -29,6 +29,7 @@ async function call(method: string, args: readonly unknown[]): Promise<unknown> 
     const [keys, work] = unchecked<[string[], Work]>(args);
     return void (await Promise.all(keys.map((key) => runs.start(work, { key }))));
   }
+  if (method === 'cpuMs') return (process.cpuUsage().user + process.cpuUsage().system) / 1000;
   const target = method === 'counts' || method === 'get' ? runs : app;
   return await Reflect.apply(Reflect.get(target, method), target, args);
 }

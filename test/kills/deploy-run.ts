@@ -3,6 +3,8 @@
  * four times per second. A job may begin again only after its own process has stopped (E356, E357).
  */
 
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { RunCounts } from '../../plugins/workflow/index.ts';
 import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
@@ -41,6 +43,8 @@ class DeployRun {
   /** In wall time: when each job was started, and when each process got its SIGTERM. */
   readonly #sentMs = new Map<string, number>();
   readonly #stoppedMs = new Map<FleetProcess, number>();
+  /** The processor time of a start without a history. */
+  #startCpuMs = 0;
   #isDeploying = true;
   #sending: Promise<unknown> = Promise.resolve();
 
@@ -53,8 +57,13 @@ class DeployRun {
     const { endedJobs, longMs, onProgress } = this.#options;
     await Promise.all(Array.from({ length: PROCESSES }, () => this.#fleet.add()));
     await this.#untilShared();
+    const startCpuMs = await this.#cpuMs();
+    this.#startCpuMs = startCpuMs / PROCESSES;
     await this.#writeHistory();
-    onProgress?.(`${endedJobs} jobs have ended`);
+    const cpuMs = ((await this.#cpuMs()) - startCpuMs) / endedJobs;
+    onProgress?.(
+      `${endedJobs} jobs have ended, each for ${cpuMs.toFixed(2)} ms of processor time in all processes together`,
+    );
     await this.#add('long', { waitsMs: longMs }, LONG_JOBS);
     await Promise.all([this.#keepAdding(), this.#deploy().finally(() => (this.#isDeploying = false))]);
     await this.#untilDone(endedJobs + this.#sentMs.size);
@@ -73,15 +82,30 @@ class DeployRun {
   async #deploy(): Promise<void> {
     for (const old of this.#fleet.running) {
       const beganMs = performance.now();
-      await this.#fleet.add();
-      this.#options.onProgress?.(`a new process is ready after ${Math.round(performance.now() - beganMs)} ms`);
+      await this.#reportLoad(await this.#fleet.add(), performance.now() - beganMs);
       await this.#untilShared();
       // The outcome of a call to a process that stops would be unknown.
       for (let sending: unknown; sending !== this.#sending; await sending) sending = this.#sending;
       this.#stoppedMs.set(old, Date.now());
       await old.end('SIGTERM');
+      this.#options.onProgress?.(
+        `an old process has stopped, with ${Math.round(bytesIn(old.directory) / 2 ** 20)} MiB on its disk`,
+      );
     }
     await this.#untilShared();
+  }
+
+  async #cpuMs(): Promise<number> {
+    const all = await Promise.all(this.#fleet.running.map((one) => one.call<number>('cpuMs')));
+    return all.reduce((sum, ms) => sum + ms);
+  }
+
+  async #reportLoad(added: FleetProcess, tookMs: number): Promise<void> {
+    const { endedJobs, onProgress } = this.#options;
+    const cpuMs = ((await added.call<number>('cpuMs')) - this.#startCpuMs) / endedJobs;
+    onProgress?.(
+      `a new process is ready after ${Math.round(tookMs)} ms, and has read each job in ${cpuMs.toFixed(2)} ms of processor time`,
+    );
   }
 
   async #keepAdding(): Promise<void> {
@@ -133,4 +157,9 @@ class DeployRun {
     );
     return faults;
   }
+}
+
+function bytesIn(directory: string): number {
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
+  return names.reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
 }

@@ -20,6 +20,7 @@ export interface FleetOptions {
   readonly app?: keyof typeof APPS;
   readonly servers: 'apache' | 'ours';
   readonly partitions: number;
+  readonly sessionTimeoutMs?: number;
   readonly handler: Readonly<Record<string, unknown>>;
 }
 
@@ -87,7 +88,8 @@ export class GrowingFleet {
     const fleet = new GrowingFleet();
     try {
       const connect = `${await fleet.#startServers(options)}/growing`;
-      const propagator = { use: 'kafka', options: { brokers: fleet.brokers, partitions: options.partitions } };
+      const { partitions, sessionTimeoutMs } = options;
+      const propagator = { use: 'kafka', options: { brokers: fleet.brokers, partitions, sessionTimeoutMs } };
       fleet.#app = options.app ?? 'growing';
       const pipelines = [{ name: APPS[fleet.#app], handler: options.handler }];
       fleet.#config = { ensemble: { connect }, propagator, pipelines };

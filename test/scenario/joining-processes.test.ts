@@ -1,11 +1,14 @@
 /** A second process of an app joins over `kafka`, while the first has a history and running jobs (E356, E357). */
 
 import { join } from 'node:path';
+import { lastValueFrom, toArray } from 'rxjs';
+import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { definePropagator } from '../../core/hooks/define.ts';
 import { options } from '../../plugins/propagators/kafka/options.ts';
 import { openKafkaTopic } from '../../plugins/propagators/kafka/topic.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
+import { raceAbort } from '../../runtime/kit/race-abort.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { range } from '../support/handler-rig.ts';
@@ -19,6 +22,13 @@ const t = suite('scenario/joining processes', { timeoutMs: 180_000 });
 const PATIENT = { withinMs: 90_000, everyMs: 50 };
 const directory = makeTemporaryDirectory('joining-processes');
 const apps: App[] = [];
+/** It takes several records. */
+const LARGE = 'x'.repeat(300_000);
+const starts: string[] = [];
+const aborted: string[] = [];
+/** Long jobs wait for it. */
+let opened: Promise<void>;
+let open: () => void;
 let server: Runtime;
 let brokers: string;
 let round = 0;
@@ -30,7 +40,26 @@ interface Joining {
 }
 
 function processOf(name: string, { loadsAfter, adminPort }: Joining = {}) {
-  const job = defineJob({ name: 'work', concurrency: 20, run: () => name });
+  const job = defineJob({
+    name: 'work',
+    concurrency: 40,
+    retry: { attempts: 2, delayMs: 10 },
+    async run(_, { key, attempt, signal, write, checkpoint, resumed }) {
+      if (key.startsWith('short')) return name;
+      starts.push(`${key} in ${name}`);
+      if (attempt === 1 && resumed === undefined) {
+        write('before');
+        await raceAbort(opened, signal).catch((error: unknown) => {
+          aborted.push(key);
+          throw error;
+        });
+        write('after');
+        await checkpoint(LARGE);
+      }
+      if (key.startsWith('failing') && attempt === 1) throw new Error('once');
+      return `${attempt} ${resumed ?? LARGE}`;
+    },
+  });
   const use = definePropagator({
     name: 'slow-kafka',
     options,
@@ -48,6 +77,7 @@ function processOf(name: string, { loadsAfter, adminPort }: Joining = {}) {
   const config = {
     ensemble: { connect: `${server.connectString}/app`, name, adminPort },
     propagator: { use, options: { brokers, partitions: 4 } },
+    pipelines: [{ name: 'work', handler: { stopTimeoutMs: 100 } }],
   };
   const cwd = join(directory.path, `${name}-${round}`);
   const app = defineApp({ handlers: [job], config: unchecked(config), cwd, log() {} });
@@ -62,15 +92,35 @@ async function workersOf({ runs }: ReturnType<typeof processOf>): Promise<string
   return [...new Set(await Promise.all(results))].sort().join();
 }
 
+/** One for each partition. */
+const keysOf = (kind: string) =>
+  [0, 1, 2, 3].map(
+    (partition) => range(99, (n) => `${kind}-${n}`).find((key) => partitionOfKey(key, 4) === partition) ?? '',
+  );
+
+/** Starts these jobs in a first process, and lets a second one take half of the partitions. */
+async function joinWhileRunning(keys: readonly string[]) {
+  const a = processOf('a');
+  await Promise.all(keys.map((key) => a.runs.start({}, { key })));
+  await eventually(() => starts.length === keys.length, PATIENT);
+  const b = processOf('b');
+  await b.app.start();
+  await eventually(async () => (await workersOf(a)) === 'a,b', PATIENT);
+  return { a, b };
+}
+
 t.before.each(async () => {
   const [kafkaPort = 0] = await findFreePorts(1);
   const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort, kafkaInitialRebalanceDelayMs: 0 };
   server = await start({ config: { ensemble }, log() {} });
   brokers = `127.0.0.1:${kafkaPort}`;
   round += 1;
+  opened = new Promise((resolve) => (open = resolve));
+  starts.length = aborted.length = 0;
 });
 
 t.after.each(async () => {
+  open();
   await Promise.all(apps.splice(0).map((app) => app.stop()));
   await server.close();
 });
@@ -99,6 +149,50 @@ t('a new process is not ready, and takes no partition, until it has loaded its k
   await started;
   assert.is(await readiness(), 'ok\n');
   await eventually(async () => (await workersOf(a)) === 'a,b', PATIENT);
+});
+
+t('jobs keep running when their partitions move, with their chunks, checkpoints, failures and results', async () => {
+  const [long, failing] = [keysOf('long'), keysOf('failing')];
+  const { b } = await joinWhileRunning([...long, ...failing]);
+  await eventually(async () => {
+    const { running, waiting } = await b.runs.counts();
+    return running === 8 && waiting === 0;
+  }, PATIENT);
+  open();
+  for (const key of long) {
+    assert.ok((await b.runs.result(key)) === `1 ${LARGE}`);
+    const chunks = await lastValueFrom(b.runs.stream(key).pipe(toArray()));
+    assert.equal(
+      chunks.flatMap((chunk) => (chunk.type === 'data' ? chunk.data : [])),
+      ['before', 'after'],
+    );
+  }
+  for (const key of failing) assert.ok((await b.runs.result(key)) === `2 ${LARGE}`);
+  assert.equal(
+    [aborted, starts.filter((one) => one.startsWith('long')).sort()],
+    [[], long.map((key) => `${key} in a`).sort()],
+  );
+  assert.is(starts.filter((one) => one.endsWith('in b')).length, 2);
+});
+
+t('a cancel and an erase reach a job whose partition has moved', async () => {
+  const [cancelled, erased] = [keysOf('cancelled'), keysOf('erased')];
+  const { b } = await joinWhileRunning([...cancelled, ...erased]);
+  for (const key of cancelled) await b.runs.cancel(key);
+  await b.app.erase(erased);
+  await eventually(async () => aborted.length === 8 && (await b.runs.counts()).cancelled === 4, PATIENT);
+  for (const key of erased) assert.is(await b.runs.get(key), undefined);
+  assert.is(starts.length, 8);
+});
+
+t('when its own process stops, such a job begins again at the new owner, as the same attempt', async () => {
+  const long = keysOf('long');
+  const { a, b } = await joinWhileRunning(long);
+  await a.app.stop();
+  await eventually(() => starts.length === 8, PATIENT);
+  open();
+  for (const key of long) assert.ok((await b.runs.result(key)) === `1 ${LARGE}`);
+  assert.equal(aborted.sort(), long.sort());
 });
 
 t.run();

@@ -1,6 +1,6 @@
 /**
  * Several processes share a pipeline on a virtual clock, while its topic grows and processes come, stop and are killed. Keys have tasks,
- * timers, entries, retries and delayed events. Checks E350 to E354 of core/SPEC.md.
+ * timers, entries, retries and delayed events. Checks E350 to E354, and E357 of core/SPEC.md.
  */
 
 import { Subject } from 'rxjs';
@@ -27,7 +27,7 @@ const NEVER = sharedAbort().signal;
 const STEPS = 90;
 const STOP_MS = 4000;
 const KEYS = range(12, (at) => `t${at % 3}/${at}`);
-/** The last two outlast a handover, and `deaf` ignores its signal. */
+/** They outlast a handover. `long` stores checkpoints, and `deaf` ignores its signal. */
 const TASK_MS: Readonly<Record<string, number>> = { short: 3000, long: 9000, deaf: 20_000 };
 const KINDS = ['plain', 'plain', 'plain', 'short', 'short', 'long', 'deaf', 'timer', 'retried', 'delayed', 'late'];
 /** The first call of such an event ignores its signal. The second kind also outlasts its timeout. */
@@ -51,12 +51,11 @@ class World {
   readonly #broker: ModelBroker;
   readonly #processes = new Map<string, Pipelines>();
   readonly #sent: { readonly id: string; readonly type: string; readonly key: string }[] = [];
-  /** By task: the processes in which it has started, and the one in which it runs. */
-  readonly #starts = new Map<string, string[]>();
-  readonly #running = new Map<string, string>();
+  /** By task: the process in which it has started last, and its last checkpoint that was stored. */
+  readonly #started = new Map<string, string>();
+  readonly #checkpoints = new Map<string, number>();
   /** By key: the process in which a call ignores its signal. */
   readonly #calling = new Map<string | null, string>();
-  readonly #killed = new Set<string>();
   readonly #failed = new Set<string>();
   readonly #problems: string[] = [];
   #lives = 0;
@@ -144,8 +143,7 @@ class World {
   /** The real stop polls in real time, so this one pauses the process by itself. */
   async #end(how: 'stop' | 'kill'): Promise<void> {
     const [id, pipelines] = this.#pick([...this.#processes]);
-    if (how === 'kill') this.#killed.add(id);
-    else {
+    if (how === 'stop') {
       pipelines.followPauses(Buffer.from('["p"]'));
       await this.#clock.advance(STOP_MS);
     }
@@ -179,15 +177,18 @@ class World {
       },
       onTimer: ({ name }, { state }) => ended(name, state),
       onTask: ({ name }, { state }) => ended(name, state),
-      runTask: async ({ name, data }, { signal }) => {
-        const other = this.#running.get(name) ?? '';
+      runTask: async ({ name, data }, { signal, checkpoint, resumed = 0 }) => {
+        const other = this.#started.get(name) ?? '';
         if (this.#processes.has(other))
-          this.#problems.push(`E351: ${data} task ${name} runs in ${other} and ${process}`);
-        this.#running.set(name, process);
-        this.#starts.set(name, [...(this.#starts.get(name) ?? []), process]);
-        await this.#clock.wait(TASK_MS[String(data)] ?? 0, data === 'deaf' ? NEVER : signal).finally(() => {
-          if (this.#running.get(name) === process) this.#running.delete(name);
-        });
+          this.#problems.push(`E357: ${data} task ${name} of ${other} starts in ${process}`);
+        if (Number(resumed) < (this.#checkpoints.get(name) ?? 0))
+          this.#problems.push(`E357: ${name} lost a checkpoint`);
+        this.#started.set(name, process);
+        const parts = data === 'long' ? 3 : 1;
+        for (let part = Number(resumed) + 1; part <= parts; part += 1) {
+          await this.#clock.wait((TASK_MS[String(data)] ?? 0) / parts, data === 'deaf' ? NEVER : signal);
+          if (part < parts) await checkpoint(part).then(() => this.#checkpoints.set(name, part));
+        }
       },
     };
   }
@@ -210,10 +211,6 @@ class World {
       same(sorted(ended), ending, `E352: tasks and timers of ${key}`);
       same(inOrder, ordered, `E354: order of ${key}`);
     }
-    for (const { id } of this.#sent.filter(({ type }) => type === 'short')) {
-      const starts = this.#starts.get(id)?.filter((process) => !this.#killed.has(process)) ?? [];
-      if (starts.length > 1) this.#problems.push(`E350: short task ${id} has started in ${starts}`);
-    }
     assert.equal(this.#problems, [], `SEED=${this.#seed} node dist/test/run.js simulation/shared-pipeline`);
   }
 
@@ -222,11 +219,14 @@ class World {
   }
 }
 
-t('every key counts each event, task and timer once and in order, and no short task is interrupted', async () => {
-  for (const seed of seedsToPlay(4)) {
-    const world = new World(seed);
-    await world.play().finally(() => world.close());
-  }
-});
+t(
+  'every key counts each event, task and timer once and in order, and a task starts again only once its process has ended',
+  async () => {
+    for (const seed of seedsToPlay(4)) {
+      const world = new World(seed);
+      await world.play().finally(() => world.close());
+    }
+  },
+);
 
 t.run();

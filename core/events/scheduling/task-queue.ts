@@ -71,6 +71,11 @@ export class TaskQueue {
     }
   }
 
+  /** Whether `perKey` limits how many calls of a key run at once. */
+  get limitsKeys(): boolean {
+    return (this.#options.limits.perKey.concurrent ?? Infinity) < Infinity;
+  }
+
   /** Follows these partitions, each from its start. */
   reset(homes: readonly number[]): void {
     if (this.fair !== null) return this.fair.reset(this.#busy.keys());

@@ -88,6 +88,15 @@ export function attemptFailure(code: string, message: string, retryable = true):
   return { type: 'failed', failure: { message, retryable }, error: { name, message, code }, isUncertain: true };
 }
 
+/**
+ * The main thread was blocked for so long that the task's partition was taken away, and its call did not finish. Other code may have been
+ * the cause, so only a suspect loses an attempt.
+ */
+export function afterBlock(task: StoredTask, blockedMs: number): AttemptEnd {
+  const blocked = `the main thread was blocked for ${Math.round(blockedMs / 1000)} s while it ran, so the process lost its partition`;
+  return { type: 'crashed', message: `${blocked}: run synchronous work on worker threads`, isCause: isSuspect(task) };
+}
+
 export function afterAbort(task: StoredTask, mayHaveRun: boolean): Required<TaskVerdict> {
   const error = { name: 'AbortError', message: 'the task was cancelled', code: 'cancelled' };
   const progress = { isUncertain: task.isUncertain || mayHaveRun, failure: error.message };

@@ -82,9 +82,9 @@ export interface Note {
 /** The `expiresMs` of a note that stays until it is removed. */
 export const NEVER = Infinity;
 
-/** The kinds of notes that belong to a key, and are erased with it in this order: tasks, their values, their stream,
- * entries, their generation, large changes of `setState`, cancels and the timeline. */
-export const KEY_NOTE_KINDS = ['j', 'u', 's', 'g', 'h', 'e', 'x', 'v', 'c', 't'] as const;
+/** The kinds of notes that belong to a key, and are erased with it in this order: tasks, their values, their calls in
+ * other processes, their stream, entries, their generation, large changes of `setState`, cancels and the timeline. */
+export const KEY_NOTE_KINDS = ['j', 'u', 'o', 's', 'g', 'h', 'e', 'x', 'v', 'c', 't'] as const;
 const KEY_IN_NAME = /^(?:\+[\d.]+\/)?\w+\/("(?:[^"\\]|\\.)*")\//s;
 
 /** The names of a key's notes of one kind. Each begins with `from`. Such a note may be large: see large-notes.ts. */

@@ -16,8 +16,8 @@ import {
 } from './record-format.ts';
 
 const PAGE = 256;
-/** A cancel's mark is about its partition's offsets, and a timeline entry never changes. */
-const MOVING_KINDS = KEY_NOTE_KINDS.filter((kind) => kind !== 'c' && kind !== 't');
+/** A cancel's mark is about its partition's offsets, a timeline entry never changes, and a running call may be writing its note. */
+const MOVING_KINDS = KEY_NOTE_KINDS.filter((kind) => kind !== 'c' && kind !== 't' && kind !== 'o');
 
 interface StraySearch {
   /** It may throw, like the store. */

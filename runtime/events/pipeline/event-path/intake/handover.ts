@@ -1,15 +1,17 @@
 /**
  * Ends the work of a partition that is about to move, while the others keep running (E350). The next owner waits meanwhile.
  *
- *     nothing more starts ──▶ running work gets stopTimeoutMs ──▶ the rest is interrupted ──▶ that is committed
+ *     nothing more starts ──▶ running events get stopTimeoutMs ──▶ calls that still run are announced ──▶ that is committed
+ *
+ * Tasks are not interrupted: their calls keep running here (E357).
  */
 
 import type { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
 import type { Seams } from '../../../shared/seams.ts';
 
 const LOOK_MS = 20;
-/** How long an aborted call has to return. */
-const ABORTED_MS = 500;
+/** A task that ends within this time needs no notes between the processes. */
+const SHORT_TASK_MS = 250;
 /** Hundreds of results may queue for a slow broker. But a process that cannot commit at all must not keep the partition. */
 const COMMIT_MS = 60_000;
 
@@ -17,7 +19,6 @@ const COMMIT_MS = 60_000;
 export interface LeavingTasks {
   runningIn(partition: number): number;
   isCommitting(partition: number): boolean;
-  interrupt(reason: string, partition: number): void;
   /** Keeps the next owner from starting the tasks whose calls still run. */
   leaveBehind(partition: number): void;
 }
@@ -45,9 +46,8 @@ export async function finishPartition(partition: number, options: HandoverOption
   };
   const countOf = (status: 'running' | 'committing'): number => scheduler.eventsIn(partition, status).length;
   const reason = `partition ${partition} moves, and stopTimeoutMs has passed`;
-  await waitWhile(() => tasks()?.runningIn(partition) || countOf('running'), stopTimeoutMs);
-  if (isOurs()) tasks()?.interrupt(reason, partition);
-  await waitWhile(() => tasks()?.runningIn(partition), ABORTED_MS);
+  await waitWhile(() => countOf('running'), stopTimeoutMs);
+  await waitWhile(() => tasks()?.runningIn(partition), SHORT_TASK_MS);
   if (isOurs()) tasks()?.leaveBehind(partition);
   if (isOurs()) events()?.leaveBehind(partition);
   const isCommitting = () =>

@@ -5,7 +5,8 @@
  *                                            ▲           └─▶ its progress is committed ──▶ it waits in the store again
  *                                          abort
  *
- * A task is busy from its beginning until its call has ended and all its writes are over, and only then can it begin again.
+ * A task is busy from its beginning until its call has ended and all its writes are over, and only then can it begin again. If its partition
+ * moves, the call is detached: it keeps running, and the partition's next owner takes its end (E357).
  */
 
 import {
@@ -15,12 +16,14 @@ import {
   unwrittenBytesFor,
 } from '../../../../../core/events/disk/disk-level.ts';
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
+import type { CallEnd, CallWrite } from '../../../../../core/events/scheduling/call-note.ts';
 import type { EventRetryPolicy } from '../../../../../core/events/scheduling/poison.ts';
 import type { TaskQueue } from '../../../../../core/events/scheduling/task-queue.ts';
 import {
   type AttemptEnd,
   afterAbort,
   afterAttempt,
+  afterBlock,
   afterTakeover,
   CrashGroup,
   INTERRUPTED,
@@ -36,17 +39,18 @@ import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
+import type { AwaitedCalls } from './awaited-calls.ts';
+import type { DetachedCalls } from './detached-calls.ts';
 import type { EagerStarts } from './eager-starts.ts';
-import { LINGER_LOOK_MS, type LingeringCalls } from './lingering-calls.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
-import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
+import { charsIn, recordsFor, type TaskIntake, type TaskRecords } from './task-records.ts';
 
 /** The mean duration covers about this many recent calls. */
 const MEAN_CALLS = 16;
 const ATTEMPT_OVER = 'this attempt of the task is over, so it can store nothing';
 const NO_ROOM = 'the disk has no room for chunks or checkpoints';
 
-/** `interrupted`: by a stop, a reload or a handover. `revoked`: its partition has moved, or its key is erased. */
+/** `interrupted`: by a stop or a reload. `revoked`: its partition was taken away, or its key is erased. */
 type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
 
 interface Attempt {
@@ -57,11 +61,18 @@ interface Attempt {
   /** It has begun before its task was committed. */
   readonly isEager: boolean;
   isRunning: boolean;
+  /** Its partition has been handed over. */
+  isDetached: boolean;
   /** Then a timeout is not the task's fault. */
   hasWaitedForDisk: boolean;
   abortedBy: AbortCause | null;
   /** Lets the suspects of other pipelines run. */
   readonly release: (() => void) | undefined;
+}
+
+/** See `BlockWatch`. */
+export interface LongBlocks {
+  longBlockMs(withinMs: number): number | null;
 }
 
 interface TaskAttemptsOptions {
@@ -76,7 +87,9 @@ interface TaskAttemptsOptions {
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
   readonly eager: EagerStarts;
-  readonly lingering: LingeringCalls;
+  readonly detached: DetachedCalls;
+  readonly awaited: Pick<AwaitedCalls, 'has' | 'size' | 'tasks' | 'startOf'>;
+  readonly blocks: LongBlocks | null;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
   readonly signal: AbortSignal;
@@ -107,6 +120,7 @@ export class TaskAttempts {
   readonly #updating = new Set<{ readonly task: StoredTask }>();
   /** Each releases the disk space of a write. The disk outlives the sink, whose last commits may never settle. */
   readonly #claims = new Set<() => void>();
+  #detachedCount = 0;
   #waitingWrites = 0;
   #lastCallId = 0;
   #lastRetried: StoredTask | null = null;
@@ -125,6 +139,11 @@ export class TaskAttempts {
     return this.#byRef.size;
   }
 
+  /** How many tasks of this process's partitions are running, here or elsewhere. */
+  get ownSize(): number {
+    return this.size - this.#detachedCount + this.#options.awaited.size;
+  }
+
   get lastRetry() {
     const task = this.#lastRetried;
     if (task === null || this.#options.intake.partitionOf(task.home) === null) return null;
@@ -132,34 +151,29 @@ export class TaskAttempts {
   }
 
   isBusy(ref: string): boolean {
-    return this.#byRef.has(ref) || this.#updates.has(ref) || this.#options.outcomes.has(ref);
+    const { detached, awaited } = this.#options;
+    return this.isBusyAsOwner(ref) || detached.has(ref) || awaited.has(ref);
   }
 
-  /** The tasks whose attempts are still this process's. */
+  isBusyAsOwner(ref: string): boolean {
+    return this.#byRef.get(ref)?.isDetached === false || this.#updates.has(ref) || this.#options.outcomes.has(ref);
+  }
+
+  /** The running tasks of this process's partitions, here or elsewhere. */
   get running(): readonly StoredTask[] {
-    return [...this.#byRef.values()].flatMap(({ task, abortedBy }) => (abortedBy === 'revoked' ? [] : task));
+    const here = [...this.#byRef.values()].filter(
+      ({ abortedBy, isDetached }) => abortedBy !== 'revoked' && !isDetached,
+    );
+    return [...here.map(({ task }) => task), ...this.#options.awaited.tasks];
   }
 
   hasUpdates(matches: (task: StoredTask) => boolean): boolean {
-    return [...this.#updating].some(({ task }) => matches(task));
-  }
-
-  /** Puts the task off if its call still runs in the process that had its partition. @returns whether it does */
-  waitsForOldCall(task: StoredTask): boolean {
-    const { lingering, queue, seams } = this.#options;
-    if (!lingering.has(task)) return false;
-    // In wall time, because it is stored.
-    const nowMs = seams.clock.now();
-    const dueMs = Math.ceil(nowMs + LINGER_LOOK_MS);
-    const failure = 'its call ignores its signal, and still runs in the process that had its partition';
-    this.#update(task, { ...INTERRUPTED, dueMs, lingersMs: dueMs, failure });
-    queue.onChanged(task.key);
-    return true;
+    return [...this.#updating].some(({ task }) => matches(task)) || this.#options.detached.isCommitting(matches);
   }
 
   /** When the task's current attempt began, in wall time. */
   startOf(ref: string): number | undefined {
-    return this.#byRef.get(ref)?.startedMs;
+    return this.#byRef.get(ref)?.startedMs ?? this.#options.awaited.startOf(ref);
   }
 
   /** Starts as many tasks as may run. */
@@ -225,7 +239,6 @@ export class TaskAttempts {
 
   #begin(stored: StoredTask, { wallMs, elapsedMs }: Instant): void {
     const { intake, queue, records, retry, step, eager } = this.#options;
-    if (stored.isUncertain && this.waitsForOldCall(stored)) return;
     const load = intake.loadOf(stored.home);
     const isLeft = isLeftover(stored, load);
     const verdict: TaskVerdict = isLeft
@@ -257,6 +270,7 @@ export class TaskAttempts {
       startedElapsedMs: elapsedMs,
       isEager: eager.isHeld(task),
       isRunning: false,
+      isDetached: false,
       hasWaitedForDisk: false,
       abortedBy: null,
       release: solo?.release,
@@ -292,23 +306,40 @@ export class TaskAttempts {
     if (attempt.isRunning) this.#unsent.delete(attempt);
   }
 
-  /** Commits something for a running attempt, before its end, once the disk has room (E383). @throws Error if that is refused */
-  async write(callId: number, bytes: number, write: Omit<TaskWrite, 'isRetried'>): Promise<void> {
-    const { intake, records, signal, onChange } = this.#options;
-    const disk = intake.topic.propagator.diskGate;
+  /**
+   * Commits something for a running attempt, before its end.
+   * @returns the sequence of its chunks
+   * @throws Error if that is refused
+   */
+  async write(callId: number, write: CallWrite): Promise<number> {
     const attempt = this.#byCall.get(callId);
     if (attempt === undefined || attempt.abortedBy === 'revoked') throw new Error(ATTEMPT_OVER);
+    const sequence = await (attempt.isDetached
+      ? this.#options.detached.write(attempt.task.ref, write)
+      : this.#commitWrite(attempt, write));
+    if (sequence !== null) return sequence;
+    throw new Error('nothing was stored: the task has moved or is erased, or the log has the cause');
+  }
+
+  /** Waits until the disk has room (E383). @returns null if it is refused */
+  async #commitWrite(attempt: Attempt, write: CallWrite): Promise<number | null> {
+    const { intake, records, signal, onChange } = this.#options;
+    const [disk, bytes] = [intake.topic.propagator.diskGate, charsIn(write)];
     while (disk && disk.freeBytes < SMALL_DISK_BYTES && !disk.fits(bytes, intake.store.mirror.unsavedBytes))
       await this.#waitForDisk(attempt);
     // Now, because the writes of many tasks gather for one commit.
     const release = signal.aborted ? undefined : disk?.claim(bytes);
     if (release !== undefined) this.#claims.add(release);
+    let sequence = 0;
+    const add = (task: StoredTask, draft: Draft): void => {
+      sequence = records.addWrite(task, write, draft);
+    };
     const isApplied = await new Promise((resolve) => {
-      records.write(attempt.task, { ...write, isRetried: false }, resolve);
+      records.write(attempt.task, { count: recordsFor(write), isRetried: false, add }, resolve);
       onChange();
     });
     if (release !== undefined && this.#claims.delete(release)) release();
-    if (!isApplied) throw new Error('nothing was stored: the task has moved or is erased, or the log has the cause');
+    return isApplied ? sequence : null;
   }
 
   async #waitForDisk(attempt: Attempt): Promise<void> {
@@ -345,6 +376,21 @@ export class TaskAttempts {
     for (const attempt of [...this.#byRef.values()]) if (matches(attempt.task)) this.#abort(attempt, cause, reason);
   }
 
+  /** Lets the calls keep running, although their partition moves. @returns how many */
+  detach(matches: (task: StoredTask) => boolean): number {
+    const before = this.#detachedCount;
+    for (const attempt of [...this.#byRef.values()]) {
+      if (attempt.isDetached || attempt.abortedBy === 'revoked' || !matches(attempt.task)) continue;
+      if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
+      else {
+        attempt.isDetached = true;
+        this.#detachedCount += 1;
+        this.#options.detached.detach(attempt);
+      }
+    }
+    return this.#detachedCount - before;
+  }
+
   /** Gives back the slots of attempts that have not reached their threads. */
   recall(): void {
     for (const attempt of [...this.#byRef.values()]) if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
@@ -353,10 +399,10 @@ export class TaskAttempts {
   /** Stops waiting for aborted calls. @param dueMs  before which their tasks neither start again nor end */
   abandon(dueMs: number): void {
     for (const attempt of [...this.#byRef.values()]) {
-      if (this.#options.intake.partitionOf(attempt.task.home) !== null)
+      if (!attempt.isDetached && this.#options.intake.partitionOf(attempt.task.home) !== null)
         this.#update(attempt.task, { ...INTERRUPTED, dueMs, lingersMs: dueMs });
       attempt.abortedBy = 'interrupted';
-      this.#end(attempt, { type: 'interrupted' });
+      this.#end(attempt, { type: 'interrupted' }, dueMs);
     }
   }
 
@@ -368,18 +414,18 @@ export class TaskAttempts {
     if (started !== undefined && intake.store.isShared && intake.partitionOf(home) === null)
       records.noteRebalance(home, started.load);
     // Records the interruption now, because the process may exit before the call returns.
-    if (cause === 'interrupted')
+    if (cause === 'interrupted' && !attempt.isDetached)
       this.#update(attempt.task, { started: undefined, isUncertain: attempt.isRunning || attempt.task.isUncertain });
     if (attempt.isRunning) this.#options.sent.abort(attempt.callId, reason);
     else this.#end(attempt, { type: 'interrupted' });
   }
 
   /** The call may have returned while its abort was on the way. The abort counts. */
-  #end(attempt: Attempt | undefined, given: AttemptEnd): void {
+  #end(attempt: Attempt | undefined, given: AttemptEnd, lingersMs?: number): void {
     if (attempt === undefined) return;
     const isExcused = attempt.hasWaitedForDisk && given.type === 'failed' && given.error.code === 'timeout';
     const end: AttemptEnd = isExcused ? { type: 'interrupted' } : given;
-    const { queue, retry, seams, onFree } = this.#options;
+    const { queue, seams, onFree } = this.#options;
     const { task, abortedBy } = attempt;
     this.#byCall.delete(attempt.callId);
     this.#byRef.delete(task.ref);
@@ -389,10 +435,39 @@ export class TaskAttempts {
     if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
     this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
-    if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
+    this.#tellOwner(attempt, { type: 'ended', end, lingersMs });
+    if (attempt.isDetached) this.#detachedCount -= 1;
+    else if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
     else if (abortedBy !== null) onFree(task);
-    else this.conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
+    else this.#concludeAttempt(task, end);
     if (attempt.release !== undefined) this.#releaseSoloRun(task, attempt.release);
+  }
+
+  /**
+   * Sends the end of a detached call to the partition's owner. The same goes after a long block of this thread: the partition may have
+   * been taken away meanwhile, and each next owner would be blocked in turn (E358).
+   */
+  #tellOwner(attempt: Attempt, ended: CallEnd): void {
+    const { intake, detached, blocks, seams } = this.#options;
+    const { task, abortedBy, isDetached, startedElapsedMs } = attempt;
+    if (!intake.store.isShared || !attempt.isRunning) return;
+    const blockedMs = blocks?.longBlockMs(seams.clock.elapsedMs() - startedElapsedMs) ?? null;
+    if (!isDetached && blockedMs === null) return;
+    if (abortedBy === null) detached.end(attempt, ended);
+    else if (abortedBy !== 'revoked') detached.end(attempt, { ...ended, end: { type: 'interrupted' } });
+    else detached.end(attempt, blockedMs === null ? null : { type: 'ended', end: afterBlock(task, blockedMs) });
+  }
+
+  /** A call in another process has ended. */
+  takeEnd(task: StoredTask, { end, lingersMs }: CallEnd): void {
+    if (lingersMs) this.#update(task, { ...INTERRUPTED, dueMs: lingersMs, lingersMs });
+    else if (task.isAborted) this.conclude(task, afterAbort(task, true));
+    else this.#concludeAttempt(task, end);
+  }
+
+  #concludeAttempt(task: StoredTask, end: AttemptEnd): void {
+    const { retry, seams } = this.#options;
+    this.conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
   }
 
   #countCall(ms: number): void {

@@ -3,6 +3,7 @@
  * one for a task that has ended or was erased meanwhile does nothing (E190).
  */
 
+import type { CallWrite } from '../../../../../core/events/scheduling/call-note.ts';
 import { NEVER } from '../../../../../core/events/state/record-format.ts';
 import type { RequestEnd } from '../../../../../core/events/task-requests/task-reply.ts';
 import { raisedTo, withoutPriority } from '../../../../../core/events/tasks/lineage.ts';
@@ -38,6 +39,15 @@ const REBALANCE_KEEP_MS = 86_400_000;
 /** How many records a value of this length counts as. It overestimates, so the limit on records also bounds a transaction's size. */
 export function valueRecordsOf(chars: number): number {
   return chars >>> 13;
+}
+
+export function charsIn(write: CallWrite): number {
+  return (write.type === 'checkpoint' ? write.text : (write.lines ?? '')).length;
+}
+
+/** At most how many records `addWrite` adds. */
+export function recordsFor(write: CallWrite): number {
+  return 3 + valueRecordsOf(charsIn(write));
 }
 
 export type TaskIntake = StoreView &
@@ -159,7 +169,17 @@ export class TaskRecords implements CommitPart {
     put({ ...task, ...progress, load: this.#intake.loadOf(task.home).id }, draft);
   }
 
-  setCheckpoint(task: StoredTask, text: string, draft: Draft): void {
+  /** @returns the sequence of its chunks; 0 for a checkpoint */
+  addWrite(task: StoredTask, write: CallWrite, draft: Draft): number {
+    const { streams } = this;
+    if (write.type === 'chunks')
+      return write.lines === null ? streams.reset(task, draft) : streams.write(task, write.lines, draft);
+    this.#setCheckpoint(task, write.text, draft);
+    if (write.kept !== null) streams.keep(task, write.kept, draft);
+    return 0;
+  }
+
+  #setCheckpoint(task: StoredTask, text: string, draft: Draft): void {
     const { store, storeRoom, storeLimit } = this.#intake;
     if (!store.mirror.isOnDisk && text.length - this.valueOf(task).length > Math.max(0, storeRoom))
       throw new RangeError(`state and tasks have reached ${storeLimit}: raise it, or delete state`);

@@ -37,7 +37,7 @@ export function taskStatusOf(
   if (tasks === null)
     return { tasks: { running: 0, waiting: open + requests, ended, retried: 0, failed: 0, reason: UNDECLARED } };
   const { attempts, outcomes, eager } = tasks;
-  const waiting = Math.max(0, open + eager.size - attempts.size - outcomes.held);
+  const waiting = Math.max(0, open + eager.size - attempts.ownSize - outcomes.held);
   const reason = requestProblem ?? (waiting === 0 ? null : reasonToWait(tasks, isPaused));
   return {
     tasks: {

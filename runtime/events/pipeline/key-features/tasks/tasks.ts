@@ -36,12 +36,13 @@ import type { CommitPart, Commits, HeldCommits } from '../../event-path/commit/c
 import type { LeavingTasks } from '../../event-path/intake/handover.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
+import { AwaitedCalls } from './awaited-calls.ts';
 import { BackoffShift } from './backoff-shift.ts';
+import { DetachedCalls } from './detached-calls.ts';
 import { EagerStarts } from './eager-starts.ts';
-import { LingeringCalls } from './lingering-calls.ts';
-import { TaskAttempts } from './task-attempts.ts';
+import { type LongBlocks, TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
-import { type TaskIntake, TaskRecords, type TaskWrite, valueRecordsOf } from './task-records.ts';
+import { type TaskIntake, TaskRecords } from './task-records.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
@@ -57,6 +58,7 @@ interface TasksOptions {
   readonly sent: SentTasks;
   readonly gate: StartGate;
   readonly bars: TaskBars;
+  readonly blocks: LongBlocks | null;
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
   readonly hasStreamReader: (key: string) => boolean;
@@ -83,7 +85,8 @@ export class Tasks implements LeavingTasks {
   isPaused: boolean;
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
-  readonly #lingering: LingeringCalls;
+  readonly #detached: DetachedCalls;
+  readonly #awaited: AwaitedCalls;
   readonly #backoffs: BackoffShift;
   readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
   /** `intake.loads` when the cursors last started over; null if they have to. */
@@ -114,7 +117,9 @@ export class Tasks implements LeavingTasks {
       new DueCursors((home, range) => this.#read((index) => index.timed(kind, home, range)));
     this.#options = options;
     this.#records = records;
-    this.#lingering = new LingeringCalls(options);
+    const { detached, awaited } = this.#connectProcesses(records);
+    this.#detached = detached;
+    this.#awaited = awaited;
     this.#backoffs = new BackoffShift(intake, records, options.onChange);
     this.isPaused = options.areTasksPaused();
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
@@ -129,7 +134,8 @@ export class Tasks implements LeavingTasks {
       records,
       outcomes,
       eager,
-      lingering: this.#lingering,
+      detached,
+      awaited,
       onFree: ({ ref }) => this.#freed.add(ref),
     });
     this.#serveWrites();
@@ -143,6 +149,8 @@ export class Tasks implements LeavingTasks {
   /** Null makes the queue forget the key, until `#follow` finds its tasks again. */
   #firstOf(key: string, limiter: string | undefined): ReadyEntry | null {
     if (this.#erasing?.has(key)) return null;
+    // The queue counts only this process's calls.
+    if (this.queue.limitsKeys && this.#awaited.hasKey(key)) return null;
     const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
     const first = this.#read((index) => index.firstReadyOf({ key, limiter }, isBusy, this.#mayStartIn));
     return first === null || this.#options.bars.has(key) ? null : first;
@@ -150,27 +158,39 @@ export class Tasks implements LeavingTasks {
 
   #serveWrites(): void {
     const { main } = this.#options;
-    const { streams } = this.#records;
-    const store = (callId: number, text: string, add: TaskWrite['add']): Promise<void> =>
-      this.attempts.write(callId, text.length, { count: 3 + valueRecordsOf(text.length), add });
-    main.serve(CHECKPOINT, ({ callId, text, kept }) =>
-      store(callId, text, (task, draft) => {
-        this.#records.setCheckpoint(task, text, draft);
-        if (kept !== null) streams.keep(task, kept, draft);
-      }),
-    );
-    main.serve(WRITE, async ({ callId, lines }) => {
-      let sequence = 0;
-      await store(callId, lines ?? '', (task, draft) => {
-        sequence = lines === null ? streams.reset(task, draft) : streams.write(task, lines, draft);
-      });
-      return sequence;
+    main.serve(CHECKPOINT, async ({ callId, text, kept }) => {
+      await this.attempts.write(callId, { type: 'checkpoint', text, kept });
     });
+    main.serve(WRITE, ({ callId, lines }) => this.attempts.write(callId, { type: 'chunks', lines }));
+  }
+
+  /** Connects the calls that run in another process than their partition's owner (E357). */
+  #connectProcesses(records: TaskRecords) {
+    const onFree = ({ ref }: StoredTask): void => void this.#freed.add(ref);
+    const detached = new DetachedCalls({
+      ...this.#options,
+      records,
+      onStored: (ref, task) => this.attempts.onStored(ref, task),
+      onEnded: onFree,
+    });
+    const awaited = new AwaitedCalls({
+      ...this.#options,
+      records,
+      mayStartIn: this.#mayStartIn,
+      isBusy: (ref) => this.attempts.isBusyAsOwner(ref),
+      onEnd: (task, ended) => this.attempts.takeEnd(task, ended),
+      onFree: (task) => {
+        onFree(task);
+        // The queue has passed over the key's other tasks.
+        if (this.queue.limitsKeys) this.#loads = null;
+      },
+    });
+    return { detached, awaited };
   }
 
   /** Whether no call runs, and every outcome is committed. */
   get isQuiet(): boolean {
-    return this.attempts.size + this.outcomes.held === 0;
+    return this.attempts.size + this.outcomes.held + this.#detached.size === 0;
   }
 
   /** Takes what has come due in the store. Call it before `Scheduler.wake`. @param mayEnd  whether waiting tasks may end */
@@ -231,13 +251,13 @@ export class Tasks implements LeavingTasks {
     queueMicrotask(this.#options.onChange);
   }
 
-  /** Aborts the running tasks. They run again as the same attempt. @param partition  default: all */
-  interrupt(reason: string, partition?: number): void {
+  /** Aborts the running tasks. They run again as the same attempt. */
+  interrupt(reason: string): void {
     const { seams, onChange } = this.#options;
-    const count = partition === undefined ? this.attempts.size : this.runningIn(partition);
+    const count = this.attempts.size;
     if (count > 0 && !this.isStopped)
       seams.log.warn(`${count} running tasks are interrupted, which costs no attempt: ${reason}`);
-    this.attempts.abortWhere(partition === undefined ? () => true : this.#isIn(partition), 'interrupted', reason);
+    this.attempts.abortWhere(() => true, 'interrupted', reason);
     onChange();
   }
 
@@ -267,21 +287,19 @@ export class Tasks implements LeavingTasks {
 
   isCommitting(partition: number): boolean {
     const isIn = this.#isIn(partition);
-    return this.#lingering.unannounced > 0 || this.attempts.hasUpdates(isIn) || this.outcomes.hasAny(isIn);
+    return this.attempts.hasUpdates(isIn) || this.outcomes.hasAny(isIn);
   }
 
   leaveBehind(partition: number): void {
-    const left = this.attempts.running.filter(this.#isIn(partition));
-    if (left.length > 0)
-      this.#options.seams.log.warn(
-        `${left.length} calls ignore their signals, so their tasks wait until they have returned`,
-      );
-    for (const task of left) void this.#lingering.announce(task, () => this.attempts.startOf(task.ref) !== undefined);
+    const { seams, onChange } = this.#options;
+    const count = this.attempts.detach(this.#isIn(partition));
+    if (count > 0) seams.log.info(`partition ${partition} moves, and ${count} of its tasks keep running here`);
+    onChange();
   }
 
   onDropped(reason: string): void {
     this.eager.storeAll();
-    this.#revoke(({ home }) => !this.#isOwn(home), reason);
+    this.#revoke(({ home, ref }) => !this.#isOwn(home) && !this.#detached.has(ref), reason);
   }
 
   /** Ends the keys' tasks, and starts none of them while their records are removed. @param keys  null once that is over */
@@ -315,6 +333,7 @@ export class Tasks implements LeavingTasks {
       for (const ref of refs) this.#freed.add(ref);
       bars.changed.delete(key);
     }
+    const callsMs = intake.store.isShared ? this.#followCalls(now, mayEnd) : Infinity;
     for (const ref of this.#freed) {
       this.#follow(this.#records.read(ref));
       this.#freed.delete(ref);
@@ -341,7 +360,14 @@ export class Tasks implements LeavingTasks {
         visit((task) => this.#wake(task)),
       ),
     );
-    this.#nextMs = elapsedMs + nextMs - wallMs;
+    this.#nextMs = Math.min(callsMs, elapsedMs + nextMs - wallMs);
+  }
+
+  /** @returns the elapsed time at which it has more to do */
+  #followCalls(now: Instant, mayEnd: boolean): number {
+    this.#detached.step(now);
+    if (mayEnd) this.#awaited.step(now);
+    return Math.min(this.#detached.nextMs, mayEnd ? this.#awaited.nextMs : Infinity);
   }
 
   #reset(elapsedMs: number): void {
@@ -350,6 +376,7 @@ export class Tasks implements LeavingTasks {
     this.queue.reset(homes.filter(this.#mayStartIn));
     for (const home of homes) intake.loadOf(home);
     this.#backoffs.followDowntime(homes);
+    if (intake.store.isShared) this.#awaited.reset();
     for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
     if (intake.guard?.isActive) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
     this.#loads = intake.loads;
@@ -364,7 +391,7 @@ export class Tasks implements LeavingTasks {
       this.queue.onReady(readyEntryOf(task));
       this.#options.intake.store.touch(task.key);
     } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
-    else if (!this.attempts.waitsForOldCall(task))
+    else
       this.outcomes.end(
         task,
         afterAbort(task, request !== undefined || isLeftover(task, this.#options.intake.loadOf(task.home))),
@@ -372,7 +399,10 @@ export class Tasks implements LeavingTasks {
   }
 
   #onRecord(record: StoreRecord): void {
-    if (record.type !== 'note' || !isTaskNote(record.name) || !this.#isOwn(record.partition)) return;
+    if (record.type !== 'note') return;
+    this.#detached.onRecord(record.name);
+    this.#awaited.onRecord(record.name);
+    if (!isTaskNote(record.name) || !this.#isOwn(record.partition)) return;
     const task = taskIn(record);
     this.queue.onChanged(task?.key ?? keyInNoteName(record.name) ?? '');
     if (task?.status !== 'ready') this.outcomes.forget(record.name);

@@ -19,6 +19,8 @@ const POLL_MS = 10;
 const QUIET_MS = 1000;
 /** A publish that takes longer waits for room in a topic, and no handler makes room any more. */
 const PUBLISH_MS = 2000;
+/** If tasks hold a stop up for this long, other processes get the partitions meanwhile. */
+const GIVE_WAY_MS = 250;
 
 interface Ending {
   readonly pipeline: Pipeline;
@@ -125,6 +127,8 @@ class LastRequests {
     const backlog = requests === 0 ? 0 : Math.max(0, (await this.#lag()) - requests);
     const status = this.#pipeline.status();
     const { state, calls, running, slots, handlerMs } = status;
+    if (this.#options.isShared && status.tasks?.running && monotonicMs() - this.#beganMs >= GIVE_WAY_MS)
+      this.#pipeline.intake?.subscription.handovers?.giveWay?.();
     const hasStarted = calls + running > this.#started;
     this.#started = calls + running;
     if (hasStarted && this.#isServing) this.#startedMs = monotonicMs();

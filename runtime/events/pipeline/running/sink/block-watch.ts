@@ -13,6 +13,8 @@ const LATE_MS = 250;
 /** Blocks are reported once those that ended within `STALL_MS` add up to this. */
 const REPORTED_MS = 3000;
 const LOG_AGAIN_MS = 60_000;
+/** A block of this length can end a session with the ensemble or a broker. The process learns of that within the second time. */
+const LONG = { ms: 4000, noticedWithinMs: 60_000 };
 const EFFECT = 'so events, timers and commits had to wait';
 const FILE = '`file: import.meta.url`';
 
@@ -21,6 +23,7 @@ export class BlockWatch {
   #activeMs = activeMs();
   #lookedMs = preciseMs();
   #blocks: { readonly ms: number; readonly endMs: number }[] = [];
+  #lastLong = { ms: 0, endMs: -Infinity };
   #loggedMs = -Infinity;
 
   constructor(log: PluginLog, signal: AbortSignal) {
@@ -35,6 +38,7 @@ export class BlockWatch {
     [this.#activeMs, this.#lookedMs] = [activeMs(), endMs];
     const ms = this.#activeMs - before;
     if (ms > LOOK_MS + LATE_MS) this.#blocks.push({ ms, endMs });
+    if (ms >= LONG.ms) this.#lastLong = { ms, endMs };
     this.#blocks = this.#blocks.filter((block) => endMs - block.endMs < STALL_MS);
     const warning = endMs - this.#loggedMs < LOG_AGAIN_MS ? null : warningFor(ms, sinceMs);
     if (warning !== null) {
@@ -43,6 +47,13 @@ export class BlockWatch {
     }
     const blockedMs = this.#blocks.reduce((sum, block) => sum + block.ms, 0);
     return blockedMs < REPORTED_MS ? null : blockedFor(blockedMs);
+  }
+
+  /** The length of a recent block that may have cost the process its partitions; null if none has ended within this time. */
+  longBlockMs(withinMs: number): number | null {
+    this.look();
+    const { ms, endMs } = this.#lastLong;
+    return preciseMs() - endMs <= Math.min(withinMs, LONG.noticedWithinMs) ? ms : null;
   }
 }
 

@@ -1,20 +1,16 @@
 /**
  * Keeps a key's handler from running in two processes when a call outlasts the handover of its partition (E351). The old owner announces
- * the call with a note, as it does for tasks. The new owner holds that key while the note is there, and runs the others.
+ * the call with a note. The new owner holds that key while the note is there, and runs the others.
  */
 
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import type { LeavingEvents } from '../../event-path/intake/handover.ts';
-import {
-  type Call,
-  LINGER_LOOK_MS,
-  LingeringCalls,
-  type LingeringOptions,
-} from '../../key-features/tasks/lingering-calls.ts';
+import type { SharedNotesOptions } from '../../key-features/tasks/shared-notes.ts';
+import { type Call, LINGER_LOOK_MS, LingeringCalls } from './lingering-calls.ts';
 
 export class LingeringEvents implements LeavingEvents {
-  readonly #options: LingeringOptions;
+  readonly #options: SharedNotesOptions;
   readonly #calls: LingeringCalls;
   /** Events that have failed by their timeout, while their calls still run. */
   readonly #timedOut = new Map<PendingEvent, Call>();
@@ -25,7 +21,7 @@ export class LingeringEvents implements LeavingEvents {
   /** The elapsed time at which it reads the notes again. */
   #lookMs = 0;
 
-  constructor(options: LingeringOptions) {
+  constructor(options: SharedNotesOptions) {
     this.#options = options;
     this.#calls = new LingeringCalls(options);
   }

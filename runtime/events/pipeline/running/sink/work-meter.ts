@@ -71,7 +71,7 @@ export class WorkMeter {
     // The scheduler also counts what a thread has in advance, and the runner counts a batch as one.
     const calls = runner.unit === 'batch' ? counts.running : Math.min(counts.running, runner.load.running);
     const running = calls + (sink.tasks?.attempts.size ?? 0);
-    const waiting = Math.max(0, events + tasks - delayed - running);
+    const waiting = Math.max(0, events + tasks - delayed - calls - (sink.tasks?.attempts.ownSize ?? 0));
     const oldestWaitingMs = waiting === 0 ? null : Math.max(0, Math.round(now.wallMs - this.#sinceMs(now)));
     return { waiting, delayed: delayed + stored.delayedKeys, running, failed: stored.problems, oldestWaitingMs };
   }

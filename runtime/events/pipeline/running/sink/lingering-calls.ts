@@ -1,0 +1,69 @@
+/**
+ * A handler's call that ignores its signal outlasts the handover of its partition. Its process then keeps renewing a note, and the next
+ * owner starts nothing of that key while the note is there (E351). The partition's other keys don't wait.
+ */
+
+import { ringHash } from '../../../../../core/kit/placement/hash-ring.ts';
+import { commitNotes, type SharedNotesOptions } from '../../key-features/tasks/shared-notes.ts';
+
+/** How often the note is renewed, and how often the next owner looks at it. */
+export const LINGER_LOOK_MS = 1000;
+/** How long it outlives its process. */
+const KEEP_MS = 10_000;
+
+const NOTES = { from: 'lingers/', before: 'lingers0', limit: Infinity } as const;
+
+export interface Call {
+  /** Names the queue that has to wait. */
+  readonly ref: string;
+  readonly home: number;
+}
+
+export class LingeringCalls {
+  /** Calls whose first note is not committed yet. */
+  unannounced = 0;
+  readonly #options: SharedNotesOptions;
+
+  constructor(options: SharedNotesOptions) {
+    this.#options = options;
+  }
+
+  get isEmpty(): boolean {
+    const { intake, seams } = this.#options;
+    return !intake.store.isShared || intake.store.notes(NOTES).every(({ expiresMs }) => expiresMs <= seams.clock.now());
+  }
+
+  has(call: Call): boolean {
+    const { store } = this.#options.intake;
+    return store.isShared && store.noteOf(nameOf(call)) !== null;
+  }
+
+  /** Keeps the note until the call has ended. Never rejects. */
+  async announce(call: Call, isRunning: () => boolean): Promise<void> {
+    const { seams, signal } = this.#options;
+    this.unannounced += 1;
+    await this.#write(call, 'true');
+    this.unannounced -= 1;
+    for (let isOver = false; !isOver && !signal.aborted; ) {
+      await seams.clock.wait(LINGER_LOOK_MS, signal).catch(() => {}); // closed
+      isOver = !isRunning();
+      await this.#write(call, isOver ? null : 'true');
+    }
+  }
+
+  #write(call: Call, text: string | null): Promise<unknown> {
+    const { seams, onChange } = this.#options;
+    // In wall time, because other processes read it.
+    const nowMs = seams.clock.now();
+    const expiresMs = Math.ceil(nowMs + KEEP_MS);
+    const note = { type: 'note', partition: call.home, name: nameOf(call), text, expiresMs } as const;
+    const committed = commitNotes(this.#options, [note]);
+    onChange();
+    return committed;
+  }
+}
+
+/** By a hash, so that an erase need not find it. */
+function nameOf({ ref }: Call): string {
+  return `lingers/${ringHash(ref)}`;
+}
