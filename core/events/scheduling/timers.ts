@@ -57,6 +57,8 @@ class PartitionTimers {
   readonly awaited = new Set<PartitionTimers>();
   readonly waiters = new Set<PartitionTimers>();
   readonly overdue = new DueQueue<PendingTimer>();
+  /** How many of those are outcomes. */
+  overdueOutcomes = 0;
   /** Where the partition ended at what time, oldest first. */
   readonly marks = new Fifo<{ atMs: number; end: number }>();
   /** The scheduler has all events before this offset. */
@@ -145,6 +147,11 @@ export class Timers {
     return this.#partitions.get(partition)?.overdue.size ?? 0;
   }
 
+  /** `overdueIn` without outcomes. Running tasks add those without asking for room, so they would crowd the timers out. */
+  overdueTimersIn(partition: number): number {
+    return this.overdueIn(partition) - (this.#partitions.get(partition)?.overdueOutcomes ?? 0);
+  }
+
   /** A key's record was committed or loaded. @param nextMs  when its earliest timer is due; null if it has none */
   set(address: KeyAddress, nextMs: number | null): void {
     const known = this.#byKey.get(address.key);
@@ -208,6 +215,7 @@ export class Timers {
     const timers = this.#of(timer.partition);
     this.#counts.move(timer, 'wake');
     timers.overdue.add(timer.dueMs, timer);
+    if (timer.kind === WORK_KINDS.outcome) timers.overdueOutcomes += 1;
     timers.latestDueMs = Math.max(timers.latestDueMs, timer.dueMs);
     const present = this.#of(this.partitionOfKey(timer.key) ?? timer.partition);
     if (present !== timers) timers.awaited.add(present);
@@ -307,6 +315,7 @@ export class Timers {
   forgetMarks(): void {
     for (const timers of this.#partitions.values()) {
       timers.marks.drain();
+      timers.overdueOutcomes = 0;
       timers.clockMs = timers.markedMs = timers.latestDueMs = Number.NEGATIVE_INFINITY;
       for (const timer of [...timers.overdue.items]) {
         timers.overdue.remove(timer);
@@ -350,7 +359,10 @@ export class Timers {
   }
 
   #take(timer: PendingTimer, timers: PartitionTimers): PendingTimer {
-    if (timer.kind === WORK_KINDS.outcome) this.#unlist(timer);
+    if (timer.kind === WORK_KINDS.outcome) {
+      this.#unlist(timer);
+      timers.overdueOutcomes -= 1;
+    }
     timers.overdue.remove(timer);
     this.#reschedule(timers);
     return timer;

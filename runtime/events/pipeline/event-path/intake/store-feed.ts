@@ -181,7 +181,7 @@ export class StoreFeed {
     }
     const timersMs = timer.take(
       now.wallMs,
-      (home) => (scheduler.timers.overdueIn(partitionOf(home) ?? home) > TAKE_MAX / 2 ? 0 : TAKE_MAX),
+      (home) => (scheduler.timers.overdueTimersIn(partitionOf(home) ?? home) > TAKE_MAX / 2 ? 0 : TAKE_MAX),
       (home, { name: key, dueMs }) => scheduler.timers.set({ partition: partitionOf(home) ?? home, key }, dueMs),
     );
     const { due, nextMs } = this.#takeDelayed(now);
