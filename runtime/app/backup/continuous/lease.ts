@@ -18,6 +18,10 @@ import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
 /** How long a released lease stays with its directory, so that a spare machine does not take over in the middle of a restart. */
 const RELEASED_MS = 5000;
 const RENEWALS_PER_LEASE = 3;
+/** A look that takes this long is an outage, even if it succeeds. */
+const STALL_MS = 5000;
+/** A request of the holder may hang for 10 s after an outage (bucket.ts), which is longer than a short lease. */
+const AFTER_OUTAGE_MS_MIN = 12_000;
 
 export interface Committed {
   readonly newest: string | null;
@@ -99,16 +103,43 @@ export function isReleased({ revision, releasedAt }: Head): boolean {
   return releasedAt === revision;
 }
 
-/** Measures how long a lease has gone without renewal. It compares no clocks of different machines. */
+/**
+ * How long a directory must watch this version of the head before it takes the lease. The head's age counts only after a clean stop:
+ * otherwise the store may have been down for that time.
+ */
+export function watchMsOf({ head, ageMs }: FoundHead, { id }: Pick<Claim, 'id'>): number {
+  if (head.holder === id) return 0;
+  return isReleased(head) ? Math.max(0, head.validMs - ageMs) : head.validMs;
+}
+
+/** Counts the time in which the holder could have renewed its lease, and has not (E147). It compares no clocks of different machines. */
 export class LeaseWatch {
   #tag = '';
-  #sinceMs = 0;
+  #leftMs = 0;
+  #hasFailed = false;
 
-  /** 0: this directory may take the lease. */
-  waitMs({ head, tag, ageMs }: FoundHead, { id }: Claim): number {
-    if (head.holder === id) return 0;
-    if (tag !== this.#tag) [this.#tag, this.#sinceMs] = [tag, monotonicMs() - ageMs];
-    return Math.max(0, this.#sinceMs + head.validMs - monotonicMs());
+  /** The store has failed a request, so it may have failed the holder's too. */
+  onFailure(): void {
+    this.#hasFailed = true;
+  }
+
+  /**
+   * @param since  how the time since the last look was spent: in a pause, and waiting for the store
+   * @returns how much longer to watch; 0: this directory may take the lease
+   */
+  look(
+    found: FoundHead,
+    claim: Pick<Claim, 'id'>,
+    since: { readonly pauseMs: number; readonly requestMs: number },
+  ): number {
+    const wholeMs = watchMsOf(found, claim);
+    const isAfterOutage = this.#hasFailed || since.requestMs >= STALL_MS;
+    if (isAfterOutage && !isReleased(found.head)) this.#leftMs = Math.max(wholeMs, AFTER_OUTAGE_MS_MIN);
+    else if (found.tag !== this.#tag) this.#leftMs = wholeMs;
+    // A store that is slow for us is slow for the holder.
+    else this.#leftMs -= since.pauseMs + Math.min(since.requestMs, found.head.validMs / 10);
+    [this.#tag, this.#hasFailed] = [found.tag, false];
+    return wholeMs === 0 ? 0 : Math.max(0, this.#leftMs);
   }
 }
 

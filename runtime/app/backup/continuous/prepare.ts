@@ -25,7 +25,17 @@ import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
 import { firstOffsetAfter } from '../last-restore.ts';
 import { CLAIM_FILE, type Claim, isHeld, NO_HISTORY, readClaim } from './claim.ts';
 import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
-import { checkCurrent, type FoundHead, isReleased, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
+import {
+  checkCurrent,
+  type FoundHead,
+  type Head,
+  isReleased,
+  Lease,
+  LeaseWatch,
+  readHead,
+  SupersededError,
+  watchMsOf,
+} from './lease.ts';
 import { type Location, UnreachableError } from './location.ts';
 import { DamagedObjectError, timeOf } from './moments.ts';
 import { openLocation } from './open-location.ts';
@@ -54,15 +64,15 @@ export async function prepareBackup(options: PrepareOptions): Promise<Continuous
   const { dataDir } = config;
   const env = Object.fromEntries(Object.entries(options.env).filter(([name]) => name.startsWith('AWS_')));
   return await withLocation(options, async (location) => {
-    if (hasData(dataDir)) await check(options, leaseTaker(options));
-    else await fill(location, options);
+    if (!hasData(dataDir)) await fill(location, options);
+    else if (await check(options, 'owner')) await waitForLease(location, options);
     return new ContinuousBackup({ settings, dataDir, env }, log);
   });
 }
 
 /** For a guest: finds what would fail its takeover, and leaves the lease alone. @throws as `prepareBackup` */
 export async function checkBackup(options: PrepareOptions): Promise<void> {
-  await withLocation(options, () => check(options, async () => true));
+  await withLocation(options, () => check(options, 'guest'));
 }
 
 /** For a standby: whether its start has to wait for another machine. If so, it checks what it can. @throws as `prepareBackup` */
@@ -75,7 +85,7 @@ export async function isLeasedElsewhere(options: PrepareOptions): Promise<boolea
     try {
       const found = await readHead(location);
       const claim = readClaim(dataDir, to);
-      if (found === null || isReleased(found.head) || new LeaseWatch().waitMs(found, claim) === 0) return false;
+      if (found === null || isReleased(found.head) || watchMsOf(found, claim) === 0) return false;
       if (hasData(dataDir)) checkCurrent(found.head, claim, to);
       await location.checkConditions();
       return true;
@@ -113,70 +123,125 @@ function hasData(dataDir: string): boolean {
   );
 }
 
-/** Deals with a lease that another directory has, or that was released. @returns false to look again */
-type OnForeignLease = (location: Location, found: FoundHead, claim: Claim) => Promise<boolean>;
-
-async function check({ config, settings, env, log, signal }: PrepareOptions, onForeign: OnForeignLease): Promise<void> {
+/**
+ * An owner also takes back a lease that its directory has released.
+ * @returns whether another directory has the lease. False if the backup does not respond
+ */
+async function check(options: PrepareOptions, role: 'owner' | 'guest'): Promise<boolean> {
+  const { config, settings, env, log, signal } = options;
   let claim = readClaim(config.dataDir, settings.to);
-  if (isHeld(claim)) return;
-  for (;;) {
-    const timeout = AbortSignal.timeout(CHECK_MS_MAX);
-    const location = await openLocation({ ...settings, env, signal: timeout });
-    try {
-      const found = await raceAbort(readHead(location), timeout);
-      if (found === null) return await location.checkConditions();
-      // After the head, because a running owner changes them in the opposite order.
-      claim = readClaim(config.dataDir, settings.to);
-      checkCurrent(found.head, claim, settings.to);
-      const isOurs = found.head.holder === claim.id && !isReleased(found.head);
-      if (isOurs || (await onForeign(location, found, claim))) return;
-    } catch (error) {
-      if (error instanceof SupersededError || error instanceof DirectoryInUseError || signal?.aborted) throw error;
-      const isOutage = timeout.aborted || error instanceof UnreachableError;
-      // A backup that has never worked is a mistake in the configuration. One that has must not keep the application down.
-      if (!isOutage && claim.safeAtMs === null) throw error;
-      const cause = timeout.aborted ? `${settings.to} does not respond` : messageOf(error);
-      return log('warn', `starting without a check of the backup: ${cause}`);
-    }
+  if (isHeld(claim)) return false;
+  const timeout = AbortSignal.timeout(CHECK_MS_MAX);
+  const location = await openLocation({ ...settings, env, signal: timeout });
+  try {
+    const found = await raceAbort(readHead(location), timeout);
+    if (found === null) return await location.checkConditions().then(() => false);
+    // After the head, because a running owner changes them in the opposite order.
+    claim = readClaim(config.dataDir, settings.to);
+    checkCurrent(found.head, claim, settings.to);
+    if (found.head.holder !== claim.id) return true;
+    return role === 'owner' && isReleased(found.head) && !(await takeLease(location, found, claim, options));
+  } catch (error) {
+    if (error instanceof SupersededError || error instanceof DirectoryInUseError || signal?.aborted) throw error;
+    const isOutage = timeout.aborted || error instanceof UnreachableError;
+    // A backup that has never worked is a mistake in the configuration. One that has must not keep the application down.
+    if (!isOutage && claim.safeAtMs === null) throw error;
+    const cause = timeout.aborted ? `${settings.to} does not respond` : messageOf(error);
+    log('warn', `starting without a check of the backup: ${cause}`);
+    return false;
   }
 }
 
 /** The start takes the lease itself: the writer has not watched it expire, and would take its holder for a successor. */
-function leaseTaker({ config: { dataDir }, settings, ...waiting }: PrepareOptions): OnForeignLease {
-  const wait = leaseWaiter(settings.to, waiting);
-  return async (location, found, claim) => {
-    if (!(await wait(found, claim))) return false;
-    const lock = lockDirectory(dataDir, { onLost: () => undefined, now: wallMs });
-    return await new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs }).take(found).finally(lock.release);
-  };
+async function waitForLease(location: Location, options: PrepareOptions): Promise<void> {
+  const {
+    config: { dataDir },
+    settings,
+  } = options;
+  const waiter = new LeaseWaiter(location, options);
+  await waiter.persist(`another process has the lease of ${settings.to}`, async () => {
+    const found = await readHead(location);
+    if (found === null) return true;
+    const claim = readClaim(dataDir, settings.to);
+    checkCurrent(found.head, claim, settings.to);
+    return (await waiter.isFree(found, claim)) && (await takeLease(location, found, claim, options));
+  });
 }
 
-/** @returns a function that tells whether the lease is free, and otherwise waits a little */
-function leaseWaiter(to: string, { log, signal, isStandby }: Pick<PrepareOptions, 'log' | 'signal' | 'isStandby'>) {
-  const watch = new LeaseWatch();
-  let named = '';
-  return async (found: FoundHead, claim: Claim): Promise<boolean> => {
-    const waitMs = watch.waitMs(found, claim);
-    const isEager = isStandby?.() === true;
-    if (waitMs === 0 || (isEager && isReleased(found.head))) return true;
-    const advice =
-      isEager || isReleased(found.head)
-        ? ''
-        : '. If your platform stops it only once this process listens, use app.start({ standby: true })';
-    const { host, holder, validMs } = found.head;
-    if (named !== holder)
-      log(
-        'info',
-        `a process on ${host} has the lease of ${to}: waiting until it stops, or is silent for ${validMs / 1000} s${advice}`,
-      );
-    named = holder;
-    await pause(Math.min(waitMs, isEager ? STANDBY_POLL_MS : POLL_MS), undefined, { signal });
+/** @returns false if the head has changed meanwhile */
+async function takeLease(
+  location: Location,
+  found: FoundHead,
+  claim: Claim,
+  options: PrepareOptions,
+): Promise<boolean> {
+  const { dataDir } = options.config;
+  const lock = lockDirectory(dataDir, { onLost: () => undefined, now: wallMs });
+  return await new Lease({ location, dataDir, claim, leaseMs: options.settings.leaseMs })
+    .take(found)
+    .finally(lock.release);
+}
+
+/** Waits until a lease is free, through outages of the store. */
+class LeaseWaiter {
+  readonly #location: Location;
+  readonly #options: PrepareOptions;
+  readonly #watch = new LeaseWatch();
+  #pauseMs = 0;
+  #resumedMs = monotonicMs();
+  #named = '';
+
+  constructor(location: Location, options: PrepareOptions) {
+    this.#location = location;
+    this.#options = options;
+  }
+
+  /** Repeats an attempt until it returns true. @param why  the start needs the store */
+  async persist(why: string, attempt: () => Promise<boolean>): Promise<void> {
+    const { log, signal } = this.#options;
+    for (let told = ''; ; ) {
+      try {
+        if (await attempt()) return;
+      } catch (error) {
+        if (!(error instanceof UnreachableError)) throw error;
+        this.#watch.onFailure();
+        if (told !== error.message) log('warn', `${why}, so the start waits for its backup: ${error.message}`);
+        told = error.message;
+        await pause(POLL_MS, undefined, { signal });
+      }
+    }
+  }
+
+  /** If not, it waits a little. */
+  async isFree(found: FoundHead, claim: Claim): Promise<boolean> {
+    const { head } = found;
+    const isEager = this.#options.isStandby?.() === true;
+    const since = { pauseMs: this.#pauseMs, requestMs: monotonicMs() - this.#resumedMs };
+    const waitMs = this.#watch.look(found, claim, since);
+    [this.#pauseMs, this.#resumedMs] = [0, monotonicMs()];
+    if (waitMs === 0 || (isEager && isReleased(head))) return true;
+    if (this.#named !== head.holder) this.#tell(head, { needsAdvice: !isEager && !isReleased(head) });
+    // The renewal is overdue, and a store may serve reads while it fails writes.
+    if (waitMs < head.validMs / 2 && !isReleased(head)) await this.#location.checkConditions();
+    const pauseMs = Math.min(waitMs, isEager ? STANDBY_POLL_MS : POLL_MS, head.validMs / 4);
+    await pause(pauseMs, undefined, { signal: this.#options.signal });
+    [this.#pauseMs, this.#resumedMs] = [pauseMs, this.#resumedMs + pauseMs];
     return false;
-  };
+  }
+
+  #tell({ host, holder, validMs }: Head, { needsAdvice }: { readonly needsAdvice: boolean }): void {
+    const { settings, log } = this.#options;
+    const advice = needsAdvice
+      ? '. If your platform stops it only once this process listens, use app.start({ standby: true })'
+      : '';
+    const until = `waiting until it stops, or is silent for ${validMs / 1000} s`;
+    log('info', `a process on ${host} has the lease of ${settings.to}: ${until}${advice}`);
+    this.#named = holder;
+  }
 }
 
 async function fill(location: Location, options: PrepareOptions): Promise<void> {
-  const { config, settings, log, signal } = options;
+  const { config, settings } = options;
   const { dataDir } = config;
   const isInterrupted = fs.existsSync(join(dataDir, CLAIM_FILE));
   if (!isInterrupted) for (const place of placesOf(config)) checkDataDirectory(place);
@@ -187,26 +252,18 @@ async function fill(location: Location, options: PrepareOptions): Promise<void> 
     if (hasData(dataDir)) return;
     fs.rmSync(join(dataDir, PARTIAL_FOLDER), { recursive: true, force: true });
     for (const place of placesOf(config)) checkDataDirectory(place);
-    const wait = leaseWaiter(settings.to, options);
-    let told = '';
-    for (;;) {
-      try {
-        const found = await readHead(location);
-        // A claim may have outlived its data.
-        const claim = { ...readClaim(dataDir, settings.to), ...NO_HISTORY };
-        if (found !== null && !(await wait(found, claim))) continue;
-        await location.checkConditions();
-        const lease = new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs });
-        const isFinal = found !== null && isReleased(found.head);
-        if (await lease.take(found)) return await restore({ location, isFinal }, lease, options);
-      } catch (error) {
-        if (!(error instanceof UnreachableError)) throw error;
-        if (told !== error.message)
-          log('warn', `${dataDir} is empty, so the start waits for its backup: ${error.message}`);
-        told = error.message;
-        await pause(POLL_MS, undefined, { signal });
-      }
-    }
+    const waiter = new LeaseWaiter(location, options);
+    await waiter.persist(`${dataDir} is empty`, async () => {
+      const found = await readHead(location);
+      // A claim may have outlived its data.
+      const claim = { ...readClaim(dataDir, settings.to), ...NO_HISTORY };
+      if (found !== null && !(await waiter.isFree(found, claim))) return false;
+      await location.checkConditions();
+      const lease = new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs });
+      if (!(await lease.take(found))) return false;
+      await restore({ location, isFinal: found !== null && isReleased(found.head) }, lease, options);
+      return true;
+    });
   } finally {
     lock.release();
   }

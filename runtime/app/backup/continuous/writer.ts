@@ -23,11 +23,11 @@ import {
   type Head,
   Lease,
   type LeaseOptions,
-  LeaseWatch,
   MissingHeadError,
   readHead,
   SupersededError,
   takenError,
+  watchMsOf,
 } from './lease.ts';
 import { forEachAtOnce, type Location, type Traffic, UnreachableError } from './location.ts';
 import {
@@ -73,7 +73,6 @@ export class BackupWriter {
   readonly #location: Location;
   readonly #keepMs: number;
   readonly #lease: Lease;
-  readonly #watch = new LeaseWatch();
   /** The head as this thread first saw it, so that its clock runs on while the lease cannot be taken. */
   #found: FoundHead | null = null;
   #taking: Promise<Head> | null = null;
@@ -162,7 +161,7 @@ export class BackupWriter {
     if (found === null) await location.checkConditions();
     else {
       checkCurrent(found.head, lease.claim, location.name);
-      if (this.#watch.waitMs(found, lease.claim) > 0) throw takenError(location, found.head);
+      if (watchMsOf(found, lease.claim) > 0) throw takenError(location, found.head);
       if (this.#found?.tag !== found.tag) {
         this.#found = { ...found, head: { ...found.head, clock: readClock(found.head.clock, found.ageMs) } };
       }

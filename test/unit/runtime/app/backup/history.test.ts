@@ -77,7 +77,8 @@ class Store implements Location {
     if (this.loses === 'request') throw new UnreachableError('lost');
     if (tag !== (this.stored?.tag ?? null)) return null;
     // Every lease has run out, so only the history can refuse a directory.
-    this.stored = { body, tag: String(Number(tag) + 1), ageMs: MINUTE_MS };
+    const expired = Buffer.from(JSON.stringify({ ...JSON.parse(String(body)), validMs: 0 }));
+    this.stored = { body: expired, tag: String(Number(tag) + 1), ageMs: MINUTE_MS };
     const { newest } = await this.head();
     const data = newest === null ? '' : await this.dataOf(newest);
     if (data !== (this.history.at(-1)?.data ?? '')) this.history.push({ data, timeMs: Date.now(), elapsedMs });
