@@ -113,6 +113,11 @@ export interface StepContext {
     send: (event: EventInit) => Promise<void>,
   ) => Promise<unknown>;
   /**
+   * For generators that acknowledge events to their sender. Resolves once the backup has everything that is stored now, and rejects
+   * with the code `NOT_BACKED_UP` after `timeoutMs`, by default 30,000. Present only with `ensemble.backup.acknowledge`.
+   */
+  readonly untilBackedUp?: ((timeoutMs?: number) => Promise<void>) | undefined;
+  /**
    * For generators: call it whenever the generator's health changes. `status` shows the health and its `detail`, the
    * start of each problem is logged, and `/readyz` returns 503 while a generator is `failing`. A generator that throws
    * is not restarted, so report temporary problems here and retry. Absent for other steps and when nothing monitors

@@ -33,6 +33,7 @@ import type { KafkaController } from '../events/kafka-api/controller/kafka-contr
 import type { Config, RunningConfig } from '../events/pipeline/base/config/pipeline-config.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
+import { backedUpReply } from '../events/shared/backed-up-reply.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
 import { pipelineSeams, systemClock } from '../events/shared/seams.ts';
 import { consume } from '../events/topics/consume/consume.ts';
@@ -153,6 +154,8 @@ export class Runtime extends CoordinatedOperations {
   readonly consumers = new OpenConsumers();
   /** @internal */
   readonly warn = (text: string): void => this.#log('warn', text);
+  /** @internal Present with `backup.acknowledge`. Every call that changes data awaits it before it responds (E146). */
+  readonly untilBackedUp: ((timeoutMs?: number) => Promise<void>) | undefined;
   readonly #ensemble: Ensemble | ConnectedEnsemble;
   readonly #deleted: AbortSignal | undefined;
   readonly #connect: Connect;
@@ -215,6 +218,7 @@ export class Runtime extends CoordinatedOperations {
     this.hostLog = log;
     this.#entryPoints = [page];
     this.#backup = backup;
+    this.untilBackedUp = backup?.acknowledges ? (timeoutMs) => backup.untilSafe(timeoutMs) : undefined;
     this.#keepsBacklog = !inMemory;
     this.#observe = observe;
     this.#logObservers = new observe.LogObservers();
@@ -364,7 +368,10 @@ export class Runtime extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    return this.#publishes.publish(topic, events, (own) => this.#publish(topic, own));
+    const stored = this.#publishes.publish(topic, events, (own) => this.#publish(topic, own));
+    if (this.untilBackedUp === undefined) return stored;
+    // The backup has no topics in memory or on Kafka.
+    return stored.then(() => (this.isInEventLog(topicName(topic)) ? this.untilBackedUp?.() : undefined));
   }
 
   async #publish<Topic extends TopicRef>(
@@ -401,10 +408,8 @@ export class Runtime extends CoordinatedOperations {
     const writing = writeEvent(topic, event);
     const written = writing instanceof Promise ? await writing : writing;
     const name = topicName(topic);
-    return await readReply(
-      topic,
-      await this.#publishes.after(() => this.pipelines.request(name, written, options), name),
-    );
+    const ask = () => backedUpReply(this.pipelines.request(name, written, options), options, this.untilBackedUp);
+    return await readReply(topic, await this.#publishes.after(ask, name));
   }
 
   /**
@@ -797,6 +802,7 @@ export class Runtime extends CoordinatedOperations {
       sharing: processes?.names ?? null,
       seams: pipelineSeams(this.#log),
       onPublished: this.#warnOfJson,
+      untilBackedUp: this.untilBackedUp,
       beforeReload: (wanted) => places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
@@ -1012,6 +1018,7 @@ export class Runtime extends CoordinatedOperations {
     const hasConsumed = how !== 'abandon' && (await this.consumers.finish('all')) && (await consuming);
     this.#hasEnded = true;
     const unlocked = await Promise.all([interrupting, this.#coordinator.endSessions(), this.#lastCalls?.() ?? true]);
+    await this.#backup?.finishCalls();
     // The entry points close last: running handlers may use them, and callers wait there for their replies.
     await Promise.all(this.#entryPoints.map((entryPoint) => entryPoint.close()));
     if (how === 'stop') this.#kafka?.close();

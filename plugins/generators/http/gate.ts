@@ -8,7 +8,7 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
-import { type EventInit, HttpEventError, readHttpEvents, type StepContext } from 'threadkeeper/plugin';
+import { type EventInit, HttpEventError, messageOf, readHttpEvents, type StepContext } from 'threadkeeper/plugin';
 import { type AttributeRules, Attributes } from './attributes.ts';
 import { Bodies, type BodyLimits } from './bodies.ts';
 import type { IngestQueue, IngestResult } from './ingest-queue.ts';
@@ -36,6 +36,7 @@ export class Gate {
   readonly #bodies: Bodies;
   readonly #attributes: Attributes;
   readonly #faultsOf: StepContext['faultsOf'];
+  readonly #untilBackedUp: StepContext['untilBackedUp'];
   readonly #secret: Buffer | null;
   readonly #replies: Replies | null;
 
@@ -47,6 +48,7 @@ export class Gate {
     this.#bodies = new Bodies(rules);
     this.#attributes = new Attributes(rules, log);
     this.#faultsOf = faultsOf;
+    this.#untilBackedUp = context.untilBackedUp;
     this.#secret = rules.token === null ? null : digest(rules.token);
   }
 
@@ -69,7 +71,11 @@ export class Gate {
         const asking = () => replies.ask(events, request.headers, (request) => this.#publish(request));
         return replies.send(response, await this.#queue.within(bytes, asking));
       }
-      await this.#queue.within(bytes, () => this.#publish(events));
+      await this.#queue.within(bytes, async () => {
+        await this.#publish(events);
+        // Never 503, which tells the sender that the events were not taken.
+        await this.#untilBackedUp?.().catch((error: unknown) => Promise.reject(new Refusal(504, messageOf(error))));
+      });
       response.writeHead(204).end();
     } catch (error) {
       refuse(request, response, refusalOf(error));

@@ -19,6 +19,7 @@
  * | 408 | the client sent nothing for 30 seconds |
  * | 413 | the body is larger than `bodyBytesMax` |
  * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping. Retry after `retry-after` |
+ * | 504 | with [`acknowledge`](backups.md#lose-nothing-that-was-acknowledged), the backup did not get the events within 30 seconds. Their outcome is unknown |
  *
  * Clients retry, so give your events ids, and set the topic's `dedupeMs`.
  *

@@ -99,12 +99,17 @@ function formatDisk({ disk }: RuntimeStatus): readonly string[] {
 
 function formatBackup({ backup }: RuntimeStatus): readonly string[] {
   if (backup === undefined) return [];
-  const { to, safeAtMs, ageMs, problem } = backup;
+  const { to, safeAtMs, ageMs, problem, waitingCalls = 0 } = backup;
   const newest =
     safeAtMs === null
       ? 'no safe moment yet'
       : `the newest safe moment is ${formatDuration(ageMs)} old (${new Date(safeAtMs).toISOString()})`;
-  return ['', `backup in ${to}: ${newest}`, ...(problem === null ? [] : [`the backup is failing: ${problem}`])];
+  const waiting = waitingCalls === 0 ? '' : `; calls that wait for it: ${waitingCalls}`;
+  return [
+    '',
+    `backup in ${to}: ${newest}${waiting}`,
+    ...(problem === null ? [] : [`the backup is failing: ${problem}`]),
+  ];
 }
 
 function formatDamage(damaged: NonNullable<RuntimeStatus['damaged']>): readonly string[] {

@@ -13,6 +13,8 @@ export interface OperationHost {
   readonly pipelines: Pipelines;
   /** Present if other processes may share the pipelines. */
   readonly allProcesses?: AllProcesses | null;
+  /** Present with `backup.acknowledge`. */
+  readonly untilBackedUp?: (() => Promise<void>) | undefined;
   status(): Promise<RuntimeStatus>;
   /** It loads with the first call. */
   znodeHost(): Promise<ZnodeHost>;
@@ -71,11 +73,12 @@ export function wait<Shape extends Fields, Result>(
   return { ...read(params, run), inStop: 'repeats', isLong: true };
 }
 
+/** With `backup.acknowledge`, it responds once the backup has its change, unless it `onlyWaits`. */
 export function change<Shape extends Fields, Result>(
   params: Shape,
-  rules: Omit<Operation<Params<Shape>, Result>, 'params' | 'access'>,
+  { onlyWaits, ...rules }: Omit<Operation<Params<Shape>, Result>, 'params' | 'access'> & { readonly onlyWaits?: true },
 ): Operation<Params<Shape>, Result> {
-  return { params, access: 'change', ...rules, run: byAnyName(rules.run) };
+  return { params, access: 'change', ...rules, run: byAnyName(onlyWaits ? rules.run : thenBackedUp(rules.run)) };
 }
 
 export function feed<Shape extends Fields, Item>(
@@ -86,6 +89,14 @@ export function feed<Shape extends Fields, Item>(
 }
 
 type Run<Input, Result> = (params: Input, host: OperationHost, signal?: AbortSignal) => Result;
+
+function thenBackedUp<Input, Result>(run: Run<Input, Result | Promise<Result>>): Run<Input, Promise<Result>> {
+  return async (params, host, signal) => {
+    const result = await run(params, host, signal);
+    await host.untilBackedUp?.();
+    return result;
+  };
+}
 
 function byAnyName<Input, Result>(run: Run<Input, Result>): Run<Input, Result> {
   return (params, host, signal) => {

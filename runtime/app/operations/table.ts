@@ -107,7 +107,12 @@ const operations = {
 
   catchUp: change(
     { pipeline },
-    { inStop: 'repeats', followsPublishes: true, run: ({ pipeline }, host, signal) => catchUp(pipeline, host, signal) },
+    {
+      inStop: 'repeats',
+      followsPublishes: true,
+      onlyWaits: true,
+      run: ({ pipeline }, host, signal) => catchUp(pipeline, host, signal),
+    },
   ),
 
   stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),

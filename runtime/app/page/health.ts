@@ -104,7 +104,12 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
     );
   }
   if (backup !== undefined && (backup.problem !== null || backup.isLate)) {
-    const age = `a lost disk would lose ${backup.safeAtMs === null ? 'everything' : `the last ${count(Math.round(backup.ageMs / 1000), 'second')}`}`;
+    const lost =
+      backup.safeAtMs === null ? 'everything' : `the last ${count(Math.round(backup.ageMs / 1000), 'second')}`;
+    const age =
+      backup.waitingCalls === undefined
+        ? `a lost disk would lose ${lost}`
+        : `it holds up ${count(backup.waitingCalls, 'call')}`;
     findings.push(
       backup.problem === null ? warn('Backup late', age) : warn('Backup failing', `${age}: ${backup.problem}`),
     );

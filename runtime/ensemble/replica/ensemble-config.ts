@@ -137,6 +137,8 @@ export const BACKUP_SETTINGS = {
   to: textLike({ expected: 's3://bucket/path, or a folder', pattern: /^(s3:\/\/[\w.-]+(\/.*)?|(?!\w+:\/\/).+)$/ }),
   /** Interval between backups. A lost disk loses about this much. */
   everyMs: whole(100, 86_400_000, 1000),
+  /** Respond to a call only once the backup has its change, so that a lost machine loses nothing that was acknowledged. */
+  acknowledge: flag(false),
   /** How far back `threadkeeper restore --at` reaches. The newest moment is always kept. */
   keepMs: whole(1000, Number.MAX_SAFE_INTEGER, 604_800_000),
   /** How long another machine waits after this one has gone silent. The lease is renewed three times as often. */
@@ -151,7 +153,9 @@ export const BACKUP_SETTINGS = {
 
 type BackupValues = ValuesOf<typeof BACKUP_SETTINGS>;
 
-export interface BackupSettings extends Omit<BackupValues, 'credentials'>, Partial<Pick<BackupValues, 'credentials'>> {}
+type Optional = 'credentials' | 'acknowledge';
+
+export interface BackupSettings extends Omit<BackupValues, Optional>, Partial<Pick<BackupValues, Optional>> {}
 
 export const FILE_SETTINGS = {
   /** Directory for transaction logs and snapshots. With several replicas, each has a subdirectory. */

@@ -1,6 +1,7 @@
 /**
  * The main thread's part of a continuous backup: takes a moment every `everyMs` (moment.ts), hands it to the writer's thread
- * (writer.ts), and knows how old the newest safe moment is. A failure never reaches the application, except for a lost lease.
+ * (writer.ts), and knows how old the newest safe moment is. A failure never reaches the application, except for a lost lease, and
+ * for the calls that wait under `acknowledge` (waiting-calls.ts). Those get a moment sooner.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -16,9 +17,11 @@ import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { MomentKeeper } from '../moment.ts';
 import { ageOf, readClaim } from './claim.ts';
 import { readCredentials } from './credentials.ts';
+import { WaitingCalls } from './waiting-calls.ts';
 import type { BackupWriter, WriterReport } from './writer.ts';
 
 /** The thread starts after this, so that it takes no processor from a takeover. */
@@ -31,6 +34,13 @@ const TAKEOVER_POLL_MS = 10;
 const END_MS_MAX = 1000;
 /** The pause doubles with each failure in a row, up to this or `everyMs`. */
 const RETRY_MS_MAX = 10_000;
+/** Each moment costs requests and a pause of the replicas, so calls that wait get at most five per second. */
+const WAITED_EVERY_MS = 200;
+/** And one attempt per second after a failure. */
+const WAITED_RETRY_MS = 1000;
+const WAIT_MS = 30_000;
+/** How long a stop keeps its entry points open for such calls. */
+const LAST_WAIT_MS = 3000;
 /** A moment is late once it is this much older than `everyMs`. */
 const LATE_MS = 30_000;
 
@@ -69,6 +79,7 @@ export class ContinuousBackup {
   readonly #stopping = new AbortController();
   readonly #closed = new AbortController();
   readonly #problems: Record<'moment' | 'lease', string | null> = { moment: null, lease: null };
+  readonly #waiting = new WaitingCalls(() => this.status.problem);
   #traffic = { requests: 0, sentBytes: 0 };
   #safeAtMs: number | null;
   /** The same moment on the clock of elapsed time, or else the start. */
@@ -93,7 +104,22 @@ export class ContinuousBackup {
     const ageMs = monotonicMs() - this.#safeSinceMs;
     const isLate = Math.min(ageMs, monotonicMs() - this.#startedAtMs) > everyMs + LATE_MS;
     const problem = this.#problems.moment ?? this.#problems.lease;
-    return { to, safeAtMs: this.#safeAtMs, ageMs, isLate, problem, ...this.#traffic };
+    const waiting = this.acknowledges ? { waitingCalls: this.#waiting.count } : {};
+    return { to, safeAtMs: this.#safeAtMs, ageMs, isLate, problem, ...this.#traffic, ...waiting };
+  }
+
+  get acknowledges(): boolean {
+    return this.#plan.settings.acknowledge === true;
+  }
+
+  /** Resolves once the backup has everything that is stored now. Rejects with the code `NOT_BACKED_UP`. */
+  untilSafe(timeoutMs = WAIT_MS): Promise<void> {
+    return this.#waiting.wait(timeoutMs);
+  }
+
+  /** For a stop: lets the calls that wait get their responses. Never rejects. */
+  async finishCalls(): Promise<void> {
+    if (this.#waiting.count > 0) await this.untilSafe(LAST_WAIT_MS).catch(() => {}); // they have their own errors
   }
 
   get hasBegun(): boolean {
@@ -118,6 +144,7 @@ export class ContinuousBackup {
   abandon(): void {
     this.#stopping.abort();
     this.#closed.abort();
+    this.#waiting.close();
   }
 
   /** Sends the last moment, and releases the lease. Never rejects. */
@@ -127,6 +154,7 @@ export class ContinuousBackup {
     else if (!this.hasBegun || this.#closed.signal.aborted || !(await this.#sendLastMoment()))
       this.#outcome = 'incomplete';
     this.#closed.abort();
+    this.#waiting.close();
     const ended = Promise.race([this.#thread?.worker.terminate(), pause(END_MS_MAX, null, { ref: false })]);
     await Promise.all([ended, this.#sending]);
   }
@@ -172,12 +200,25 @@ export class ContinuousBackup {
   async #keepSending(): Promise<void> {
     const { everyMs } = this.#plan.settings;
     let failures = 0;
-    for (let waitMs = FIRST_AFTER_MS; ; ) {
-      await pause(waitMs, undefined, { signal: this.#stopping.signal });
+    await this.#rest({ ms: FIRST_AFTER_MS, ifWantedMs: 0 });
+    for (;;) {
       const startMs = monotonicMs();
       failures = (await this.#sendMoment()) ? 0 : failures + 1;
       const retryMs = backoffMs({ delayMs: 2 * Math.min(everyMs, 500), maxDelayMs: RETRY_MS_MAX }, failures);
-      waitMs = failures > 0 ? retryMs : Math.max(0, startMs + everyMs - monotonicMs());
+      const tookMs = monotonicMs() - startMs;
+      if (failures > 0) await this.#rest({ ms: retryMs, ifWantedMs: WAITED_RETRY_MS });
+      else await this.#rest({ ms: everyMs - tookMs, ifWantedMs: WAITED_EVERY_MS - tookMs });
+    }
+  }
+
+  /** Pauses for `ms`. While a call waits, `ifWantedMs` is enough. @throws once it stops */
+  async #rest({ ms, ifWantedMs }: { readonly ms: number; readonly ifWantedMs: number }): Promise<void> {
+    const { signal } = this.#stopping;
+    const leastMs = Math.max(0, Math.ceil(Math.min(ms, ifWantedMs)));
+    await pause(leastMs, undefined, { signal });
+    if (ms > leastMs) {
+      const rest = (until: AbortSignal) => pause(ms - leastMs, undefined, { signal: until });
+      await withAnySignal([signal, this.#waiting.wanted], rest).catch(() => signal.throwIfAborted());
     }
   }
 
@@ -201,6 +242,7 @@ export class ContinuousBackup {
   async #sendMoment(): Promise<boolean> {
     const { signal } = this.#closed;
     const takenMs = monotonicMs();
+    const answerCalls = this.#waiting.beginMoment();
     let keeper: MomentKeeper | undefined;
     try {
       keeper = await raceAbort(Promise.resolve(this.#keeperOf?.()), signal);
@@ -216,6 +258,7 @@ export class ContinuousBackup {
         const problem = await this.#call((writer) => writer.call('send', taken, keeper?.folders ?? [], atMs));
         if (problem === null) [this.#safeAtMs, this.#safeSinceMs] = [taken.timeMs, takenMs];
         this.#note('moment', problem);
+        if (problem === null) answerCalls();
         return problem === null;
       }
     } catch (error) {
@@ -271,8 +314,9 @@ export class ContinuousBackup {
     this.#problems[kind] = problem;
     const now = this.status.problem;
     if (now === before) return;
+    const effect = this.acknowledges ? 'calls that change data wait for it' : 'the application continues';
     if (now === null) this.#log('info', `the backup in ${this.#plan.settings.to} works again`);
-    else this.#log('warn', `the backup is failing, and the application continues: ${now}`);
+    else this.#log('warn', `the backup is failing, and ${effect}: ${now}`);
   }
 }
 

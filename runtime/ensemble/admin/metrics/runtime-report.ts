@@ -108,6 +108,8 @@ export interface BackupStatus {
   /** Since the start of the process. */
   readonly requests: number;
   readonly sentBytes: number;
+  /** With `acknowledge`: the calls that wait for the backup. */
+  readonly waitingCalls?: number;
 }
 
 /** The pipelines' part of the report. Empty while no pipeline runs. */

@@ -20,6 +20,7 @@ import { merged } from '../../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { sharedAbort, sharedSignal } from '../../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../../kit/thread-memory.ts';
+import { backedUpReply } from '../../../shared/backed-up-reply.ts';
 import { namedLog } from '../../../shared/pipeline-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import type { Znodes } from '../../../shared/znodes.ts';
@@ -69,6 +70,8 @@ export interface PipelineServices {
   readonly directory: string;
   /** Where the stores of keys are; null: in memory. */
   readonly storeDirectory: string | null;
+  /** For generators, with `backup.acknowledge`. */
+  readonly untilBackedUp?: StepContext['untilBackedUp'];
   readonly memory: MemoryWatch;
   /** Null with a virtual clock. */
   readonly blocks: BlockWatch | null;
@@ -311,8 +314,10 @@ async function makeSource(
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
     request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
       const { name } = services.requests.replierOf(topic.name, options.pipeline, pipeline).config;
-      return await services.requests.ask(event, merged(options, { pipeline: name, topic: topic.name, send }));
+      const reply = services.requests.ask(event, merged(options, { pipeline: name, topic: topic.name, send }));
+      return await backedUpReply(reply, options, services.untilBackedUp);
     },
+    untilBackedUp: services.untilBackedUp,
   };
   const writer = writerOf(storedName, services, { part: `generator${place}`, lease });
   const gone = sharedAbort();

@@ -43,6 +43,7 @@ export interface RunningOptions {
   readonly directory: string;
   /** Where the stores of keys are. Default: in memory. */
   readonly storeDirectory?: string | null;
+  readonly untilBackedUp?: PipelineServices['untilBackedUp'];
   /** The configuration's name in error messages. Default `configuration`. */
   readonly origin?: string;
   readonly znodes: Znodes;
@@ -114,6 +115,7 @@ export class RunningPipelines {
     this.services = {
       directory,
       storeDirectory: options.storeDirectory ?? null,
+      untilBackedUp: options.untilBackedUp,
       znodes,
       eventLog,
       brokerGroups: brokerGroups === null ? null : () => brokerGroups(seams, this.closing.signal),

@@ -1,0 +1,41 @@
+/**
+ * A worker that starts jobs under load until it is killed, and prints each acknowledged key with its latency. With `audit`, it prints the
+ * key of each finished job, and the latencies of a lone caller. See interop/acknowledge.
+ */
+
+import { writeSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { defineApp } from 'threadkeeper';
+import { defineJob, runsOf } from 'threadkeeper/workflow';
+
+const CALLERS = 50;
+const [name = '', ensemble = '{}'] = process.argv.slice(2);
+
+const mail = defineJob({ name: 'mail', run: () => pause(20) });
+const app = defineApp({ handlers: [mail], config: { ensemble: JSON.parse(ensemble) } });
+const mails = runsOf(app, mail);
+
+async function start(kind: string, key: string): Promise<void> {
+  const beganMs = performance.now();
+  await mails.start(null, { key });
+  writeSync(1, `${kind} ${key} ${performance.now() - beganMs}\n`);
+}
+
+async function keepStarting(caller: number): Promise<never> {
+  for (let count = 0; ; count++) {
+    await start('started', `${name}-${caller}-${count}`);
+    await pause(Math.random() * 200);
+  }
+}
+
+async function audit(): Promise<void> {
+  await app.catchUp('mail');
+  while ((await mails.counts()).running > 0) await pause(100);
+  for await (const { key } of mails.list({ status: 'done' })) console.log(`done ${key}`);
+  for (let count = 0; count < 9; count++) await pause(250).then(() => start('alone', `alone-${count}`));
+  await app.stop();
+}
+
+await app.start();
+if (name === 'audit') await audit();
+else await Promise.all(Array.from({ length: CALLERS }, (_, caller) => keepStarting(caller)));
