@@ -44,8 +44,11 @@ t.after(async () => {
   directory.remove();
 });
 
-function configOf(pipeline: object = {}, table = 'outbox') {
-  const generator = { use: 'outbox', options: { driver, connection: database.connection, everyMs: 20, table } };
+function configOf(pipeline: object = {}, table = 'outbox', more: object = {}) {
+  const generator = {
+    use: 'outbox',
+    options: { driver, connection: database.connection, everyMs: 20, table, ...more },
+  };
   const handler = { use: join(directory.path, 'list.mjs'), threads: 0 };
   return {
     ensemble: { replicas: 1, clientPort: 0, dataDir: join(directory.path, `data-${tests}`) },
@@ -225,6 +228,111 @@ t('an invalid row stays if the dead-letter topic cannot take it whole', async ()
     await runtime?.close();
     await broker.close();
   }
+});
+
+/** Restarts the pipeline with these options. */
+async function relay(more: object = {}) {
+  await runtime?.close();
+  const [ids, lines]: [string[], string[]] = [[], []];
+  const config = configOf({ handler: ({ id }: CloudEvent) => void ids.push(id) }, 'outbox', more);
+  runtime = await start({ config, log: (_, text) => void lines.push(text) });
+  return { ids, lines };
+}
+
+const countOf = async (condition: string) => (await database.query(`SELECT 1 FROM outbox WHERE ${condition}`)).length;
+
+async function untilNone(condition: string): Promise<void> {
+  await eventually(async () => (await countOf(condition)) === 0, POLLING);
+  await runtime?.pipelines.drain('shop');
+}
+
+const ADD_SENT = 'ALTER TABLE outbox ADD "processedAt" TIMESTAMP(3)';
+const UNSENT = '"processedAt" IS NULL';
+const MARK_FIRST = `UPDATE outbox SET "processedAt" = '2001-01-01' WHERE id = 1`;
+
+t(
+  'a new pipeline refuses rows that another relay has marked, and with sentColumn sends and marks only the others',
+  async () => {
+    await database.query(`${ADD_SENT}; ${insert('ada', 1, 3)}; ${MARK_FIRST}`);
+    const refused = await relay();
+    await reports(/has values in processedAt.*sentColumn/);
+    assert.equal([refused.ids, await countOf('true')], [[], 3]);
+    const { ids, lines } = await relay({ sentColumn: 'processedAt' });
+    await untilNone(UNSENT);
+    assert.equal([ids, await countOf('true'), await countOf(`"processedAt" < '2002-01-01'`)], [['2', '3'], 3, 1]);
+    assert.not.match(lines.join(), 'processedAt');
+  },
+);
+
+t('it also refuses marks that come after its first rows, and with null it sends and deletes them', async () => {
+  await database.query(`${ADD_SENT}; ${insert('ada', 1)}`);
+  await relay();
+  await untilNone('true');
+  await database.query(`INSERT INTO outbox (type, "processedAt") VALUES ('placed', now())`);
+  await relay();
+  await reports(/has values in processedAt/);
+  const { ids } = await relay({ sentColumn: null });
+  await untilNone('true');
+  assert.equal(ids, ['2']);
+});
+
+t('a pipeline with the checkpoint of an earlier release only warns, also after a restart', async () => {
+  await database.query(`${ADD_SENT}; ${insert('ada', 1)}`);
+  runtime = await start({ config: configOf({ generator: undefined }), log: () => undefined });
+  const client = runtime.client();
+  const folder = '/threadkeeper/pipelines/shop';
+  for (const path of ['/threadkeeper/pipelines', folder])
+    if (!(await client.exists(path))) await client.create(path, '');
+  await client.create(`${folder}/checkpoint`, '{"stored":[]}');
+  for (const id of ['1', '2']) {
+    await runtime.close();
+    await database.query(
+      `INSERT INTO outbox (id, type) VALUES (${id}, 'placed') ON CONFLICT DO NOTHING; UPDATE outbox SET "processedAt" = now()`,
+    );
+    const { ids, lines } = await relay();
+    await untilNone('true');
+    assert.equal([ids, lines.filter((line) => line.includes('has values in processedAt')).length], [[id], 1]);
+  }
+});
+
+t('sentColumn may be a flag or a number, also in a table that is empty at first, but no status', async () => {
+  const kinds = [
+    ['BOOLEAN NOT NULL DEFAULT false', 'true', 'NOT sent'],
+    ['SMALLINT DEFAULT 0', '1', 'sent <> 1'],
+    ['BIGINT', '1000000000000', 'sent IS NULL OR sent < 1000000000000'],
+    ['INTEGER', '1000000000', 'sent IS NULL OR sent < 1000000000'],
+  ];
+  for (const [type, mark, unsent = ''] of kinds) {
+    tests += 1;
+    await runtime?.close();
+    await database.query(`DROP TABLE outbox; ${CREATE} ALTER TABLE outbox ADD sent ${type}`);
+    const { ids } = await relay({ sentColumn: 'sent' });
+    await database.query(`${insert('ada', 1, 3)}; UPDATE outbox SET sent = ${mark} WHERE id = 2`);
+    await untilNone(unsent);
+    assert.equal([ids, await countOf('true')], [['1', '3'], 3], type);
+  }
+  await database.query("ALTER TABLE outbox ADD status TEXT DEFAULT 'PENDING'");
+  await relay({ sentColumn: 'status' });
+  await reports(/expected a time or a boolean in sentColumn status, found "PENDING"/);
+  await relay({ sentColumn: 'missing' });
+  await reports(/missing does not exist/);
+});
+
+t('after a kill before its mark, a row is marked and not sent again', async () => {
+  await database.query(ADD_SENT);
+  await killBeforeDelete(insert('ada', 1, 2));
+  runtime = await start({ config: configOf({}, 'outbox', { sentColumn: 'processedAt' }), log: () => undefined });
+  await untilNone(UNSENT);
+  assert.equal([await runtime.stateOf('shop', 'ada'), await countOf('true')], [[1, 2], 2]);
+});
+
+t('a DATE keeps its day in every time zone', async () => {
+  process.env.TZ = 'Asia/Tokyo';
+  const { events } = await carry(
+    'days',
+    `CREATE TABLE days (id serial, type text, due date, time date); INSERT INTO days VALUES (1, 'due', '2026-05-01', '2026-04-01')`,
+  ).finally(() => delete process.env.TZ);
+  assert.equal([events[0]?.data, events[0]?.time], [{ due: '2026-05-01' }, '2026-04-01T00:00:00Z']);
 });
 
 t('settings that could lose the event of a deleted row are refused', async () => {

@@ -15,7 +15,7 @@ const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
   data: ['payload', 'eventdata'],
 };
 /** As seconds, this is the year 5138. As milliseconds, it is 1973. */
-const SECONDS_MAX = 1e11;
+export const SECONDS_MAX = 1e11;
 
 export class Columns {
   /** The columns that no event carries. */
@@ -27,8 +27,9 @@ export class Columns {
   /** The columns that form the data of a table without such a column. */
   readonly fields: readonly string[];
 
-  constructor(row: Row) {
-    const names = Object.keys(row);
+  /** @param sentColumn  belongs to no event */
+  constructor(row: Row, sentColumn = '') {
+    const names = Object.keys(row).filter((name) => name.toLowerCase() !== sentColumn.toLowerCase());
     const found = ATTRIBUTES.map((name) => [name, spellingsOf(name, names)[0]] as const);
     this.#attributes = new Map(found.flatMap(([name, column]) => (column === undefined ? [] : [[name, column]])));
     this.#data = spellingsOf('data', names);
@@ -83,9 +84,10 @@ function attributeOf(name: string, value: unknown): unknown {
   return TIMES.includes(name) ? timeOf(text) : text;
 }
 
-/** Reads SQL's form, in UTC unless it has a zone, and seconds or milliseconds since 1970. Anything else stays as it is. */
+/** Reads SQL's forms, in UTC unless they have a zone, and seconds or milliseconds since 1970. Anything else stays as it is. */
 function timeOf(text: string): string {
   if (/^\d{9,13}$/.test(text)) return new Date(Number(text) * (Number(text) < SECONDS_MAX ? 1000 : 1)).toJSON();
+  if (/^\d{4}-\d\d-\d\d$/.test(text)) return `${text}T00:00:00Z`;
   const [, day, time, hours, minutes = '00'] = /^([\d-]{10})[ T]([\d:.]+) ?(?:([+-]\d\d):?(\d\d)?)?$/.exec(text) ?? [];
   return day === undefined ? text : `${day}T${time}${hours === undefined ? 'Z' : `${hours}:${minutes}`}`;
 }

@@ -25,20 +25,55 @@
  * Where a column is absent, other spellings count: `partition_key`, `notBefore` and the like, `event_type`, `payload` or `event_data`, and
  * `aggregate_id` for the key. Any other column is left out, with a warning.
  *
+ * **If your table keeps its rows**, and marks the sent ones in a column such as `processedAt`, name that column in `sentColumn`. The
+ * generator then skips marked rows, and sets the column instead of deleting. It needs UPDATE in place of DELETE, and an index such as
+ * `CREATE INDEX ON outbox (id) WHERE processed_at IS NULL`. Stop your old relay first, or both send the new rows.
+ *
+ * | the column has | a row is unsent if it is | the generator sets it to |
+ * |---|---|---|
+ * | times, or no value yet | NULL | `CURRENT_TIMESTAMP` |
+ * | booleans, or 0 and 1 | NULL or false | true |
+ * | seconds or milliseconds since 1970 | NULL or 0 | the time, in the same unit |
+ *
+ * Without that option, such rows would be sent again and deleted. So if a column that events leave out has a name like `processedAt`,
+ * `published` or `sent_on`, the generator stops at the first value in it, and `status` says why. Set `sentColumn` to that column, or to
+ * `null` to send and delete all rows. A pipeline that ran before this option existed only warns.
+ *
  * A row that is not a valid event becomes a dead letter, with those other columns in its attribute `columns`. If it has more than 64 KiB,
  * it stays in the table instead, and `status` names it. If the dead-letter topic refuses a smaller one, it stays and the generator fails.
- * If you restore a backup of Threadkeeper, the events after it are lost like any others, because their rows are gone.
+ * If you restore a backup of Threadkeeper, the events after it are lost like any others, because their rows are gone. With
+ * [`acknowledge`](backups.md#lose-nothing-that-was-acknowledged), a row stays until the backup has its event.
  */
 
-import { checked, defineGenerator, fields, json, number, type StepContext, text } from 'threadkeeper/plugin';
+import {
+  checked,
+  defineGenerator,
+  type Field,
+  fields,
+  json,
+  number,
+  optional,
+  type StepContext,
+  text,
+} from 'threadkeeper/plugin';
 import { Connection, loadDriver, reasonOf, type SqlDatabase } from '../../handlers/sql/connection.ts';
 import { OutboxTable, type Receipt, receiptsIn } from './rows.ts';
 
-/** The name is inserted into statements. */
+/** The names are inserted into statements. */
 const TABLE_NAME = /^(?:(["`]?)[A-Za-z_]\w*\1\.)?(["`]?)[A-Za-z_]\w*\2$/;
+const COLUMN_NAME = /^(["`]?)[A-Za-z_]\w*\1$/;
 const RETRY_MS = 1000;
+/** A stop waits for the generator this long. */
+const BACKUP_WAIT_MS = 5000;
 /** A connection that a firewall has dropped never responds. */
 const TIMEOUT_MS = 30_000;
+
+const columnName: Field<string | null | undefined> = {
+  ...optional(
+    checked(text(), (column) => (COLUMN_NAME.test(column) ? null : 'a column name of letters, digits and _')),
+  ),
+  otherwise: { value: undefined },
+};
 
 const options = fields({
   /** A package, or a path relative to the configuration file. */
@@ -49,6 +84,8 @@ const options = fields({
   table: checked(text('outbox'), (table) =>
     TABLE_NAME.test(table) ? null : 'a table name of letters, digits and _, which may be in quotes',
   ),
+  /** The column that marks a row as sent, in a table that keeps its rows. `null`: there is none, whatever the names suggest. */
+  sentColumn: columnName,
   /** Milliseconds between two reads of an empty table. */
   everyMs: number({ min: 1, max: 2 ** 31 - 1, otherwise: 250 }),
 });
@@ -56,13 +93,13 @@ const options = fields({
 export default defineGenerator({
   name: 'outbox',
   options,
-  async *generate({ driver, connection: settings, table, everyMs }, context) {
+  async *generate({ driver, connection: settings, table, sentColumn, everyMs }, context) {
     const open = await loadDriver(driver, context.directory);
     const connection = new Connection(
       () => open(settings),
       async () => {},
     );
-    const outbox = new OutboxTable(table, context);
+    const outbox = new OutboxTable({ table, sentColumn }, context);
     const hint = /^[\w.]*[A-Z]\w*$/.test(table)
       ? ' (in PostgreSQL, put a table name with capitals in double quotes)'
       : '';
@@ -70,13 +107,14 @@ export default defineGenerator({
     let stored: readonly Receipt[] = receiptsIn(context.checkpoint);
     try {
       for (;;) {
+        if (stored.length > 0) await untilBackedUp(context);
         const next = (database: SqlDatabase) => outbox.next(database, stored);
         const { events, receipts } = await persistently(connection, next, context, hint);
         const { problem } = outbox;
         context.report?.(problem === null ? { state: 'ok' } : { state: 'degraded', detail: problem });
         if (receipts.length + stored.length > 0) {
           stored = receipts;
-          yield { events, checkpoint: { stored } };
+          yield { events, checkpoint: outbox.checkpointOf(stored) };
         }
         if (events.length === 0) await context.clock.wait(everyMs, context.signal);
       }
@@ -85,6 +123,18 @@ export default defineGenerator({
     }
   },
 });
+
+/** Until the backup has an event, its row is the only copy that outlives this machine. */
+async function untilBackedUp(context: StepContext): Promise<void> {
+  for (;;) {
+    try {
+      return await context.untilBackedUp?.(BACKUP_WAIT_MS);
+    } catch {
+      context.report?.({ state: 'degraded', detail: 'rows wait in the outbox until the backup has their events' });
+      await context.clock.wait(RETRY_MS, context.signal);
+    }
+  }
+}
 
 /** Retries every failure: a migration may still create the table, and a generator that throws is not restarted. */
 async function persistently<Result>(

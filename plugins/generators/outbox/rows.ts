@@ -1,9 +1,10 @@
-/** Reads the rows of an outbox table, and deletes those whose events or dead letters are stored. */
+/** Reads the rows of an outbox table, and deletes or marks those whose events or dead letters are stored. */
 
 import { createHash } from 'node:crypto';
 import { type EventInit, type StepContext, UndecodedEvent } from 'threadkeeper/plugin';
 import type { SqlDatabase } from '../../handlers/sql/connection.ts';
 import { Columns, idOf, plain, type Row } from './columns.ts';
+import { findSentColumn, SentColumn } from './sent-column.ts';
 
 /** A row whose event is stored. The digest protects a new row with the same id, in a table that was created again. */
 export type Receipt = readonly [id: string, digest: string];
@@ -11,6 +12,12 @@ export type Receipt = readonly [id: string, digest: string];
 interface Batch {
   readonly events: (EventInit | UndecodedEvent)[];
   readonly receipts: Receipt[];
+}
+
+interface Settings {
+  readonly table: string;
+  /** Undefined: the user has not said whether the table has one. */
+  readonly sentColumn: string | null | undefined;
 }
 
 /** Their receipts must fit into a checkpoint, and their ids into a statement. */
@@ -24,14 +31,28 @@ const ORDERED_ID = /^(-?\d+|[\da-f]{8}-[\da-f]{4}-7[\da-f-]{21}|0[\dA-HJKMNP-TV-
 export class OutboxTable {
   readonly #name: string;
   readonly #context: StepContext;
+  readonly #sent: SentColumn | null;
+  /** What to do about rows that another relay seems to have sent. */
+  readonly #onSentRows: 'send' | 'warn' | 'refuse';
+  /** False if the pipeline began with a release that did not look for such rows. It must keep running. */
+  readonly #isStrict: boolean;
   readonly #warned = new Set<string>();
   /** The rows that stay, by id. Reads pass over them for a while. */
   readonly #staying = new Map<string, { readonly fault: string; readonly atMs: number }>();
   #lastDeleted: readonly string[] = [];
 
-  constructor(name: string, context: StepContext) {
-    this.#name = name;
+  constructor({ table, sentColumn }: Settings, context: StepContext) {
+    this.#name = table;
     this.#context = context;
+    this.#sent = typeof sentColumn === 'string' ? new SentColumn(table, sentColumn) : null;
+    this.#isStrict =
+      !Array.isArray(fieldOf(context.checkpoint, 'stored')) || fieldOf(context.checkpoint, 'isStrict') === true;
+    if (sentColumn !== undefined) this.#onSentRows = 'send';
+    else this.#onSentRows = this.#isStrict ? 'refuse' : 'warn';
+  }
+
+  checkpointOf(stored: readonly Receipt[]): object {
+    return { stored, isStrict: this.#isStrict };
   }
 
   /** Why rows stay in the table, if any do. */
@@ -42,19 +63,22 @@ export class OutboxTable {
     return `row ${first[0]}${more} stays in ${this.#name} until you fix or delete it: ${first[1].fault}`;
   }
 
-  /** Deletes the rows whose events are stored, and reads the next ones. It is safe to repeat. */
+  /** Deletes or marks the rows whose events are stored, and reads the next ones. It is safe to repeat. */
   async next(database: SqlDatabase, stored: readonly Receipt[]): Promise<Batch> {
-    const isStored = matcherOf(stored);
+    await this.#sent?.examine(database);
+    const isStored = matcherOf(stored, this.#sent?.name);
     const ids = stored.map(([id]) => id);
-    const left = ids.length === 0 ? [] : (await database.query(this.#byIds('SELECT *', 'IN', ids))).filter(isStored);
+    const left = ids.length === 0 ? [] : (await database.query(this.#where(this.#select, 'IN', ids))).filter(isStored);
     if (left.length > 0) {
-      await database.transaction([this.#byIds('DELETE', 'IN', left.map(idOf))]);
+      await database.transaction([this.#where(this.#finish, 'IN', left.map(idOf))]);
       this.#lastDeleted = left.map(idOf);
     }
     const rows = await this.#read(database);
     if (rows.some(isStored)) {
       const fix = 'check its row-level policies, and that the driver reads no replica';
-      throw new Error(`deleted rows are still in ${this.#name}: ${fix}`);
+      throw new Error(
+        `${this.#sent === null ? 'deleted rows are still' : 'marked rows are still unsent'} in ${this.#name}: ${fix}`,
+      );
     }
     return await this.#batchOf(rows);
   }
@@ -63,19 +87,31 @@ export class OutboxTable {
     const { clock, batchSize = ROWS_MAX } = this.#context;
     for (const [id, { atMs }] of this.#staying) if (clock.elapsedMs() - atMs >= READ_AGAIN_MS) this.#staying.delete(id);
     const passed = [...this.#staying.keys()].slice(0, ROWS_MAX);
-    const all = { sql: `SELECT * FROM ${this.#name}`, params: [] };
-    const { sql, params } = passed.length === 0 ? all : this.#byIds('SELECT *', 'NOT IN', passed);
+    const { sql, params } = this.#where(this.#select, 'NOT IN', passed);
     return database.query({ sql: `${sql} ORDER BY id LIMIT ${Math.min(ROWS_MAX, batchSize)}`, params });
   }
 
-  #byIds(verb: string, test: 'IN' | 'NOT IN', ids: readonly string[]) {
-    return { sql: `${verb} FROM ${this.#name} WHERE id ${test} (${ids.map(() => '?').join(', ')})`, params: ids };
+  get #select(): string {
+    return `SELECT * FROM ${this.#name}`;
+  }
+
+  get #finish(): string {
+    if (this.#sent === null) return `DELETE FROM ${this.#name}`;
+    return `UPDATE ${this.#name} SET ${this.#sent.assignment(this.#context.clock.now())}`;
+  }
+
+  /** Limits a statement to unsent rows, and by ids if there are any. */
+  #where(statement: string, test: 'IN' | 'NOT IN', ids: readonly string[]) {
+    const conditions = this.#sent === null ? [] : [this.#sent.unsent];
+    if (ids.length > 0) conditions.push(`id ${test} (${ids.map(() => '?').join(', ')})`);
+    return { sql: conditions.length === 0 ? statement : `${statement} WHERE ${conditions.join(' AND ')}`, params: ids };
   }
 
   async #batchOf(rows: readonly Row[]): Promise<Batch> {
     const batch: Batch = { events: [], receipts: [] };
     if (rows[0] === undefined) return batch;
-    const columns = new Columns(rows[0]);
+    const columns = new Columns(rows[0], this.#sent?.name);
+    this.#checkUnsent(columns, rows);
     this.#warnOf(columns, rows.map(idOf));
     for (const row of rows) {
       const { event, fault: unreadable } = columns.eventOf(row);
@@ -91,22 +127,34 @@ export class OutboxTable {
     return batch;
   }
 
+  /** A column that goes into the data may be the event's own, such as the `sentAt` of a message. @throws Error */
+  #checkUnsent({ leftOut, fields }: Columns, rows: readonly Row[]): void {
+    const column = this.#onSentRows === 'send' ? undefined : findSentColumn([...leftOut, ...fields], rows);
+    if (column === undefined) return;
+    const problem = `has values in ${column}, so another relay may have sent those rows`;
+    const fix = `Set the option sentColumn to "${column}" to skip them, or to null to send and delete them`;
+    if (this.#onSentRows === 'refuse' && leftOut.includes(column))
+      throw new Error(`table ${this.#name} ${problem}. ${fix}`);
+    this.#warn(`${problem}, and they are sent and deleted. ${fix}`);
+  }
+
+  #warn(text: string): void {
+    if (!this.#warned.has(text)) this.#context.log.warn(`table ${this.#name} ${text}`);
+    this.#warned.add(text);
+  }
+
   #warnOf({ leftOut, fields }: Columns, ids: readonly string[]): void {
-    const warn = (text: string): void => {
-      if (!this.#warned.has(text)) this.#context.log.warn(`table ${this.#name} ${text}`);
-      this.#warned.add(text);
-    };
+    const fate = this.#sent === null ? '. It is deleted with its row' : '';
     for (const column of leftOut)
-      warn(
-        `has the column ${column}, which events leave out. It is deleted with its row: put what you need into the data`,
-      );
-    if (fields.length > 0) warn(`has no column data or payload, so the data is an object with ${fields.join(', ')}`);
+      this.#warn(`has the column ${column}, which events leave out${fate}: put what you need into the data`);
+    if (fields.length > 0)
+      this.#warn(`has no column data or payload, so the data is an object with ${fields.join(', ')}`);
     if (ids.some((id, at) => !ORDERED_ID.test(id) || Number(id) < Number(ids[at - 1])))
-      warn(
+      this.#warn(
         "has ids without an order, so a key's events may overtake each other: use a sequence, or UUIDs of version 7",
       );
     if (ids.some((id) => this.#lastDeleted.includes(id)))
-      warn(
+      this.#warn(
         'uses the ids of deleted rows again, so new events can be taken for duplicates: in SQLite, use AUTOINCREMENT',
       );
   }
@@ -114,19 +162,23 @@ export class OutboxTable {
 
 /** Another generator may have left the checkpoint. */
 export function receiptsIn(checkpoint: unknown): readonly Receipt[] {
-  const stored =
-    typeof checkpoint === 'object' && checkpoint !== null && 'stored' in checkpoint ? checkpoint.stored : null;
+  const stored = fieldOf(checkpoint, 'stored');
   return Array.isArray(stored) ? stored : [];
 }
 
-/** Receipts of earlier releases cover only the three columns that those knew. */
-function matcherOf(stored: readonly Receipt[]): (row: Row) => boolean {
+function fieldOf(checkpoint: unknown, name: string): unknown {
+  return typeof checkpoint === 'object' && checkpoint !== null ? Reflect.get(checkpoint, name) : undefined;
+}
+
+/** Receipts of earlier releases cover only the three columns that those knew. Others may be from before `sentColumn` was set. */
+function matcherOf(stored: readonly Receipt[], sentColumn: string | undefined): (row: Row) => boolean {
   const digests = new Map(stored);
   return (row) => {
     const digest = digests.get(idOf(row));
     if (digest === undefined) return false;
     return (
       digest === digestOf([row.type, row.partitionkey, row.data]) ||
+      digest === digestOf(new Columns(row, sentColumn).contentOf(row)) ||
       digest === digestOf(new Columns(row).contentOf(row))
     );
   };

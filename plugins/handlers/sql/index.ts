@@ -36,8 +36,8 @@
  *     export default async (connection) => {
  *       const client = new pg.Client({ connectionTimeoutMillis: 5000, ...connection });
  *       client.on('error', () => {}); // the next query reports it
- *       // As strings, JSON keeps its 64-bit numbers, and a time without a zone is read as UTC.
- *       for (const type of ['JSON', 'JSONB', 'TIMESTAMP']) client.setTypeParser(pg.types.builtins[type], String);
+ *       // As strings, JSON keeps its 64-bit numbers, a time without a zone is read as UTC, and a date stays a date.
+ *       for (const type of ['JSON', 'JSONB', 'TIMESTAMP', 'DATE']) client.setTypeParser(pg.types.builtins[type], String);
  *       await client.connect();
  *       const query = async ({ sql, params }) => {
  *         let count = 0;
