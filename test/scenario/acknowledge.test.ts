@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type App, type AppOptions, defineApp } from 'threadkeeper';
-import { defineGenerator, defineHandler } from 'threadkeeper/plugin';
+import { defineGenerator, defineHandler, defineZnode } from 'threadkeeper/plugin';
 import { defineJob, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
@@ -21,11 +21,15 @@ let store: MockBucket;
 let logged = '';
 let fails: (request: MockRequest) => boolean;
 
+const wholeNumber = {
+  '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value: Number(value) }) },
+} as const;
 const count = defineHandler<undefined, number>({
   name: 'count',
   state: true,
   create: () => ({ handle: (_, { state = 0 }) => ({ state: state + 1, reply: state + 1 }) }),
 });
+const limit = defineZnode('/limit', wholeNumber, { default: 0 });
 const mail = defineJob({
   name: 'mail',
   retry: { attempts: 1 },
@@ -105,6 +109,8 @@ t('each call that changes data waits for the backup, also from another machine',
       publish: () => app.publish('count', ADD),
       request: () => app.request('count', ADD),
       setState: () => app.setState('count', role, { state: 1 }),
+      set: () => app.set(limit, 5),
+      'set with a function': () => app.set(limit, (now) => now + 1),
       start: () => mails.start(null, { key: role, delayMs: HOUR_MS }),
       cancel: () => mails.cancel(role),
       retry: () => mails.retry(`failed-${role}`),

@@ -56,6 +56,20 @@ t('without sockets on the disk, guests reach the owner, and the newest takes ove
   assert.not.match(readdirSync(join(dataDir, '.join')).join(), /owner|probe/);
 });
 
+t('without sockets on the disk, a guest sets and watches znodes, and keeps its lock through a takeover', async () => {
+  endings.push(refuseSockets(dataDir));
+  const [owner, guest, next] = [await joinWith(1), await joinWith(2), await joinWith(3)];
+  await guest.set('/flag', 'on');
+  assert.is(await owner.get('/flag'), 'on');
+  await guest.lock('/locks/report', async ({ signal }) => {
+    await owner.stop();
+    await assert.rejects(next.lock('/locks/report', async () => {}, { timeoutMs: 300 }));
+    assert.not.ok(signal.aborted);
+  });
+  assert.is(await next.lock('/locks/report', async () => 'free'), 'free');
+  assert.is(String((await firstValueFrom(guest.watch('/flag'))).data), 'on');
+});
+
 t('where names ignore case, an app refuses two jobs that would share a folder', async () => {
   const jobs = ['sendEmail', 'sendemail'].map((name) => defineJob({ name, run: () => name }));
   endings.push(ignoreCase(dataDir));

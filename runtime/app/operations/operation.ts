@@ -73,12 +73,15 @@ export function wait<Shape extends Fields, Result>(
   return { ...read(params, run), inStop: 'repeats', isLong: true };
 }
 
-/** With `backup.acknowledge`, it responds once the backup has its change, unless it `onlyWaits`. */
+/** With `backup.acknowledge`, it responds once the backup has its change, unless it `storesNothing`. */
 export function change<Shape extends Fields, Result>(
   params: Shape,
-  { onlyWaits, ...rules }: Omit<Operation<Params<Shape>, Result>, 'params' | 'access'> & { readonly onlyWaits?: true },
+  {
+    storesNothing,
+    ...rules
+  }: Omit<Operation<Params<Shape>, Result>, 'params' | 'access'> & { readonly storesNothing?: true },
 ): Operation<Params<Shape>, Result> {
-  return { params, access: 'change', ...rules, run: byAnyName(onlyWaits ? rules.run : thenBackedUp(rules.run)) };
+  return { params, access: 'change', ...rules, run: byAnyName(storesNothing ? rules.run : thenBackedUp(rules.run)) };
 }
 
 export function feed<Shape extends Fields, Item>(

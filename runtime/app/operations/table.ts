@@ -110,7 +110,7 @@ const operations = {
     {
       inStop: 'repeats',
       followsPublishes: true,
-      onlyWaits: true,
+      storesNothing: true,
       run: ({ pipeline }, host, signal) => catchUp(pipeline, host, signal),
     },
   ),
@@ -193,7 +193,7 @@ const operations = {
   /** A reader's schema has refused this version. */
   reportZnode: change(
     { path, version, problem: text() },
-    { inStop: 'runs', run: async (invalid, host) => (await host.znodeHost()).report(invalid) },
+    { inStop: 'runs', storesNothing: true, run: async (invalid, host) => (await host.znodeHost()).report(invalid) },
   ),
 };
 
