@@ -4,6 +4,7 @@ export { defineJob, type JobContext, type JobOptions, type JobSettings } from '.
 export type { JobSchedule } from '../job/schedule.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 export type { RunPlugin, RunSettings, StartData, StartEvent } from '../runs/definition.ts';
+export { retryRun } from '../runs/retry-run.ts';
 export type { ResultOptions, RunsRuntime } from '../runs/run-queries.ts';
 export type {
   Attempts,
@@ -36,4 +37,3 @@ export {
   type WorkflowContext,
 } from './context.ts';
 export { defineWorkflow, type WorkflowDefinition, type WorkflowOptions, type WorkflowSettings } from './define.ts';
-export { retryRun } from './retry.ts';

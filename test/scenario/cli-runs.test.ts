@@ -226,4 +226,16 @@ t('a refused start is listed with its cause, and is neither retried nor cancelle
   assert.is((await json('runs cancel mail --all --yes')).cancelled, 0);
 });
 
+t('you can cancel a failed job by its key or its status, but a cancel of all spares it', async () => {
+  const jobs = runsOf(app, mail);
+  mailer.isUp = false;
+  for (const key of ['bad/1', 'bad/2'])
+    await assert.rejects(jobs.result((await jobs.start({}, { key })).key), /no mailer/);
+  assert.is((await json('runs cancel mail --all --yes')).cancelled, 0);
+  for (const [key, choice] of Object.entries({ 'bad/1': '--key bad/1', 'bad/2': '--status failed --yes' })) {
+    assert.is((await json(`runs cancel mail ${choice}`)).cancelled, 1);
+    await eventually(async () => (await jobs.get(key))?.status === 'cancelled');
+  }
+});
+
 t.run();

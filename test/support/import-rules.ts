@@ -115,6 +115,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     areas: [...runtime('app').areas, 'plugins/job/phases.ts', 'plugins/job/record.ts'],
   },
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
+  { from: 'plugins/runs/retry-run.ts', areas: [...RUNS, 'plugins/job/phases.ts'], packages: [], node: false },
   { from: 'plugins/runs/', areas: RUNS, packages: ['rxjs'], node: true },
   { from: 'plugins/job/', areas: [...RUNS, 'plugins/job/'], packages: [], node: true },
   {

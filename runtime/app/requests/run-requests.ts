@@ -14,7 +14,7 @@ import { wallMs } from '../../kit/clock.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { storedKeyOf } from './key-requests.ts';
-import { type RunRow, rowOf } from './run-row.ts';
+import { isCancelledWithAll, type RunRow, rowOf } from './run-row.ts';
 
 export interface RunCounts {
   readonly byStatus: Readonly<Record<string, number>>;
@@ -86,7 +86,10 @@ export const RUN_REQUESTS = {
       const { entries, next } = await host.pipelines
         .keysOf(pipeline)
         .entries({ prefix, after, limit, where, raw: true });
-      const chosen = entries.filter((one) => matching(one, filter)?.[to === 'retry' ? 'canRetry' : 'canCancel']);
+      const chosen = entries.filter((one) => {
+        const run = matching(one, filter);
+        return run !== null && (to === 'retry' ? run.canRetry : isCancelledWithAll(run, filter.status));
+      });
       return { entries: chosen.map(({ key }) => key), next, untilMs: filter.untilMs };
     },
   ),

@@ -22,6 +22,12 @@ export interface RunRow {
   readonly canCancel: boolean;
   /** It needs attention. A run in which `run` itself has thrown a NonRetryableError does not. */
   readonly hasProblem: boolean;
+  readonly isJob?: true;
+}
+
+/** Whether a cancel of many runs covers it. Emptying a queue keeps its failed jobs, unless you name that status. */
+export function isCancelledWithAll({ canCancel, isJob, status }: RunRow, named: string | null | undefined): boolean {
+  return canCancel && !(isJob && status === 'failed' && named !== status);
 }
 
 export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
@@ -81,8 +87,8 @@ function rowOfJob(key: string, record: JobRecord, labels: Labels): RunRow | null
   };
 }
 
-function actionsOf(phase: Phase): Pick<RunRow, 'canRetry' | 'canCancel'> {
-  return { canRetry: takes(phase, 'retry'), canCancel: takes(phase, 'cancel') };
+function actionsOf(phase: Phase): Pick<RunRow, 'canRetry' | 'canCancel' | 'isJob'> {
+  return { canRetry: takes(phase, 'retry'), canCancel: takes(phase, 'cancel'), isJob: true };
 }
 
 function rowOfRefusal(

@@ -3,7 +3,7 @@
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { wallMs } from '../../../kit/clock.ts';
-import type { RunRow } from '../../requests/run-row.ts';
+import { isCancelledWithAll, type RunRow } from '../../requests/run-row.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
 import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -103,7 +103,8 @@ export async function cancelRuns(
     // A key may get another run while you read the question.
     const filter = { pipeline, status, untilMs: key ? null : wallMs() };
     const keys = key ? [key] : [];
-    for await (const run of key ? [] : runsOf(client, pipeline, flags)) if (run.canCancel) keys.push(run.key);
+    for await (const run of key ? [] : runsOf(client, pipeline, flags))
+      if (isCancelledWithAll(run, status)) keys.push(run.key);
     const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'} of ${pipeline}`;
     if (!key && !yes && keys.length > 0 && !(await confirm(`Cancel and undo ${runs(keys.length)}?`)))
       throw new Error('nothing was cancelled: answer yes, or add --yes');

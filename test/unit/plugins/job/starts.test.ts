@@ -152,8 +152,10 @@ for (const [when, minute] of [
       throw later(DAY);
     });
     const first = topology.request('job', { type: 'start', partitionkey: 'k', data: 'a' }, { timeoutMs: DAY });
-    const second = topology.clock.wait(minute * MINUTE, new AbortController().signal).then(() => jobs.start('b', k));
-    const results = await Promise.all([first, jobs.result('k'), second.then(() => jobs.result('k'))]);
+    const after = (minutes: number) => topology.clock.wait(minutes * MINUTE, new AbortController().signal);
+    const early = after(1).then(() => jobs.result('k'));
+    const late = after(minute).then(() => jobs.start('b', k).then(() => jobs.result('k')));
+    const results = await Promise.all([first, early, late]);
     assert.equal([results, calls], [Array(3).fill(['b', null]), ['a at 0', `b at ${Math.max(5, minute)}`]]);
   });
 

@@ -1,0 +1,41 @@
+/** `retryRun`, for jobs and workflows. */
+
+import type { LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
+import { phaseOfRun, takes } from '../job/phases.ts';
+import { propertiesOf } from './errors.ts';
+import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
+
+/**
+ * Continues a held run with today's code, or a failed job. Its steps get new attempts, with the same ids and checkpoints. Without a
+ * `version`, it rewinds a failed run. It resolves once that is stored. To wait for the result, send the starting request again.
+ *
+ *     await retryRun(runtime, 'orders', 'tea');
+ *
+ * @param runtime  any kind of runtime, or a test topology
+ * @throws RangeError if the key has no such run
+ */
+export async function retryRun(
+  runtime: {
+    stateOf(pipeline: string, key: string): Promise<unknown>;
+    setState(
+      pipeline: string,
+      key: string,
+      change: { timers: Record<string, TimerSetting>; labels?: LabelSettings },
+    ): Promise<unknown>;
+  },
+  pipeline: string,
+  key: string,
+): Promise<void> {
+  const { workflow, status, error, version, isJob, id, undoing } = propertiesOf(await runtime.stateOf(pipeline, key));
+  const where = `key ${JSON.stringify(key)} of pipeline ${pipeline}`;
+  if (typeof workflow !== 'string') throw new RangeError(`${where} has no run`);
+  if (isShownRefusal({ status, id })) throw new RangeError(`${where} ${REDRIVE_ADVICE}`);
+  if (isJob ? !takes(phaseOfRun({ status, undoing }), 'retry') : version !== undefined && status !== 'held')
+    throw new RangeError(
+      `the run of ${where} is ${status}: you can only retry ${isJob ? 'a failed job' : 'a held run, and an ended one is final'}`,
+    );
+  if (version === undefined && status !== 'failed' && (status !== 'running' || error === undefined))
+    throw new RangeError(`the run of ${where} is ${status}: you can only retry a failed run`);
+  const labels = status === 'running' ? {} : { labels: { workflow, status: 'running' } };
+  await runtime.setState(pipeline, key, { timers: { retry: { afterMs: 0 } }, ...labels });
+}
