@@ -12,7 +12,7 @@ export const thumbnails = defineJob({
   concurrency: 4,
   limits: { perTenant: { concurrent: 2 } },
   retry: { attempts: 3, delayMs: 200 },
-  keepMs: 86_400_000,
+  keepMs: { done: 86_400_000, failed: 30 * 86_400_000 },
   async run({ data }, { signal, write }) {
     const files = [];
     for (const width of WIDTHS) {
@@ -24,7 +24,6 @@ export const thumbnails = defineJob({
   onFailure: (error, { data }) => console.log(`no thumbnails for ${data.file}: ${error.message}`),
 });
 
-/** .threadkeeperrc.json starts it each night. */
-export const cleanup = defineJob({ name: 'cleanup', run: emptyTrash });
+export const cleanup = defineJob({ name: 'cleanup', schedule: process.env.CLEANUP ?? '0 3 * * *', run: emptyTrash });
 
 export const handlers = [thumbnails, cleanup];

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -11,9 +11,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 
 const folder = mkdtempSync(join(tmpdir(), 'library-'));
-const env = { ...process.env, PORT: '0', ADMIN_TOKEN: 'test' };
+const env = { ...process.env, PORT: '0', ADMIN_TOKEN: 'test', CLEANUP: '*/2 * * * * *' };
 const headers = { authorization: `Basic ${btoa('admin:test')}` };
-const NONE = { waiting: 0, delayed: 0, running: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
+const NONE = { waiting: 0, delayed: 0, running: 0, suspended: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
 const children = new Map<string, ChildProcess>();
 let [url, output] = ['', ''];
 
@@ -44,8 +44,6 @@ const counts = (wanted: object) =>
   until(async () => isDeepStrictEqual(await send('GET', '/admin/counts'), { ...NONE, ...wanted }));
 
 before(async () => {
-  const rc = '.threadkeeperrc.json';
-  writeFileSync(join(folder, rc), readFileSync(rc, 'utf8').replace('0 3 * * *', '*/2 * * * * *'));
   for (const photo of ['cat.jpg', 'dog.jpg']) writeFileSync(join(folder, photo), '');
   start('web');
   await until(() => (url = /library is at (\S+)/.exec(output)?.[1] ?? ''));
@@ -85,6 +83,7 @@ test('an admin counts, pauses and empties the queue', async () => {
     await send('PUT', `/${path}`, 'cat.jpg');
   await send('DELETE', '/photos/bob/1');
   await counts({ waiting: 2, delayed: 1, done: 1, cancelled: 1 });
+  assert.deepEqual(await send('GET', '/admin/jobs/delayed'), [{ key: 'bob/4' }]);
   assert.equal(await send('PUT', '/admin/empty'), 3);
   await send('PUT', '/admin/resume');
   await counts({ done: 1, cancelled: 4 });
@@ -95,7 +94,7 @@ test('a failed job is reported, listed and retried', async () => {
   await send('PUT', '/photos/eve/1', file);
   assert.match(String(await send('GET', '/photos/eve/1')), /is failed: ENOENT/);
   await until(() => output.includes(`no thumbnails for ${file}`));
-  assert.match(JSON.stringify(await send('GET', '/admin/failed')), /eve\/1.*ENOENT/);
+  assert.match(JSON.stringify(await send('GET', '/admin/jobs/failed')), /eve\/1.*ENOENT/);
   writeFileSync(file, '');
   assert.equal(await send('PUT', '/admin/retry'), 1);
   assert.match(String(await send('GET', '/photos/eve/1')), /late.jpg.160.webp/);

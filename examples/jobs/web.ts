@@ -6,7 +6,7 @@ import { type Context, Hono } from 'hono';
 import { basicAuth } from 'hono/basic-auth';
 import { HTTPException } from 'hono/http-exception';
 import { defineApp, EventDataError } from 'threadkeeper';
-import { runsOf } from 'threadkeeper/workflow';
+import { type RunPhase, runsOf } from 'threadkeeper/workflow';
 import { handlers, thumbnails } from './jobs.ts';
 
 const { PORT = 3000, ADMIN_TOKEN = randomUUID() } = process.env;
@@ -27,16 +27,16 @@ const routes = new Hono()
   .get('/photos/:user/:photo/progress', (c) => jobs.streamResponse(keyOf(c), c.req.raw))
   .delete('/photos/:user/:photo', (c) => jobs.cancel(keyOf(c)).then(() => c.json('cancelled')))
   .use('/admin/*', basicAuth({ username: 'admin', password: ADMIN_TOKEN }))
-  .get('/admin/counts', async (c) => c.json(await jobs.counts()))
+  .get('/admin/counts', async (c) => c.json(await jobs.counts({ by: 'phase' })))
   .put('/admin/pause', (c) => jobs.pause().then(() => c.json('paused')))
   .put('/admin/resume', (c) => jobs.resume().then(() => c.json('running')))
   .put('/admin/empty', async (c) => c.json(await jobs.cancel({ keepRunning: true })))
-  .put('/admin/retry', async (c) => c.json(await jobs.retry({ status: 'failed' })))
-  .get('/admin/failed', async (c) => {
-    const failed = [];
-    for await (const { key, run } of jobs.list({ status: 'failed' }))
-      if (failed.push({ key, error: run.error }) === 100) break;
-    return c.json(failed);
+  .put('/admin/retry', async (c) => c.json(await jobs.retry({ phase: 'failed' })))
+  .get('/admin/jobs/:phase', async (c) => {
+    const found = [];
+    for await (const { key, run } of jobs.list({ phase: c.req.param('phase') as RunPhase }))
+      if (found.push({ key, error: run.error }) === 100) break;
+    return c.json(found);
   })
   .all('/admin/page/*', (c) => page(c.req.raw))
   .onError((error, c) => {

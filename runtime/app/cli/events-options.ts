@@ -302,7 +302,7 @@ function declareRuns(events: Command, run: RunCommand): void {
     .action(run(async () => (await import('./events/runs.ts')).retryRuns));
   ofRuns('cancel', 'stop runs and undo their steps; without --key, it shows their count and asks first')
     .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'all']))
-    .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(['running', 'held']))
+    .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(['running', 'held', 'failed']))
     .option('--all', 'all runs that have not ended, and failed ones without a version')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText('after', examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
