@@ -36,7 +36,14 @@ interface PackageJson {
 const packageJson: PackageJson = JSON.parse(read('package.json'));
 
 /** Projects of their own, which the tests in test/install install and test. */
-const PROJECTS = ['examples/agent/', 'examples/next/', 'examples/shop/', 'examples/order-workflow/', 'examples/jobs/'];
+const PROJECTS = [
+  'examples/agent/',
+  'examples/next/',
+  'examples/shop/',
+  'examples/order-workflow/',
+  'examples/jobs/',
+  'examples/service/',
+];
 const projectOf = (path: string) => PROJECTS.find((project) => path.startsWith(project));
 
 /** What package.json promises beside the compiled sources of the doors. */

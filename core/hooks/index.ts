@@ -145,6 +145,7 @@ export type {
   BatchInfo,
   CallContext,
   EnterContext,
+  KeyProblem,
   LifecycleInfo,
   PluginHooks,
   StepTaps,

@@ -6,10 +6,17 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { type App, type AppOptions, ConfigError, defineApp, NonRetryableError } from 'threadkeeper';
-import { defineGenerator, defineHandler, definePlugin, fields, type Plugin, text } from 'threadkeeper/plugin';
+import {
+  defineGenerator,
+  defineHandler,
+  definePlugin,
+  fields,
+  type KeyProblem,
+  type Plugin,
+  text,
+} from 'threadkeeper/plugin';
 import { propagatorChecks, testTopology } from 'threadkeeper/testing';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
-import type { KeyProblem } from '../../core/hooks/plugin-hooks.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

@@ -1,4 +1,4 @@
-/** Where jobs and steps run: on a worker thread with a free slot, or on the main thread between the host's requests (E195). */
+/** Where jobs and steps run: on a worker thread with a free slot, or on the main thread between the host's requests (E199). */
 
 import { once } from 'node:events';
 import { existsSync, rmSync } from 'node:fs';

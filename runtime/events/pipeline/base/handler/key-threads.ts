@@ -1,5 +1,5 @@
 /**
- * Chooses the thread for each call of a handler with tasks (E195). A thread may cache a key, as a workflow does its run, so each key
+ * Chooses the thread for each call of a handler with tasks (E199). A thread may cache a key, as a workflow does its run, so each key
  * has a home thread, and leaves it only for a reason:
  *
  *     the key has a call on a thread             ──▶ that thread, so that its events see its running tasks

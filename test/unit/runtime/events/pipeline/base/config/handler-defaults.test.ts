@@ -63,7 +63,8 @@ t("a definition's priorities apply", async () => {
 for (const [defined, warning] of [
   [{ timeout: 5 }, /unknown option timeout: did you mean timeoutMs\?/],
   [{ attempts: 5 }, /unknown option attempts: did you mean retry/],
-  [{ threads: 2 }, /unknown option threads: .*belong in the pipeline's configuration/],
+  [{ memoryMiB: 64 }, /unknown option memoryMiB: .*belong in the pipeline's configuration/],
+  [{ threads: 2 }, /threads in the handler's definition is ignored: add file/],
   [{ retry: { atempts: 2 } }, /retry.atempts in the handler's definition is ignored: .*attempts/],
   [{ limiter: { max: 5 } }, /limiter in the handler's definition is ignored: expected a name/],
   [{ limiter: 'cpu' }, /ignored: add cpu to the section "limiters"/],

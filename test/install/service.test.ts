@@ -1,0 +1,53 @@
+// timeout: 900s
+/** examples/service as its README says: installed, compiled, and run in three ways. The fourth is in test/interop/service.test.ts. */
+
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { stripsTypes } from '../../runtime/kit/typescript-modules.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { COMPILED, checkService, makeService } from '../support/notary-service.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('install/service', { timeoutMs: 300_000 });
+
+const { project, run, install, start, killAll, remove } = makeService();
+t.before(install);
+t.after.each(async () => {
+  await killAll();
+  rmSync(join(project, 'data'), { recursive: true, force: true });
+});
+t.after(remove);
+
+t('it compiles in strict mode, without a cast', async () => {
+  await run('npm', 'run', 'build');
+  for (const name of readdirSync(project).filter((one) => one.endsWith('.ts'))) {
+    const code = readFileSync(join(project, name), 'utf8').replace(/^(import |\s*\/[/*]).*/gm, '');
+    assert.not.match(code, /\sas\s|\bany\b|@ts-|\w!\W/, name);
+  }
+});
+
+t('it runs as one process, under tsx', async () => {
+  await checkService([await start(['--import', 'tsx', 'main.ts'])]);
+});
+
+t('it runs as a worker and a web process, which outlives the worker', async () => {
+  const worker = await start(stripsTypes() ? ['main.ts'] : COMPILED);
+  await eventually(() => worker.polls > 0);
+  await checkService([worker, await start(COMPILED, { ROLE: 'web' })]);
+});
+
+t('it runs as a remote web process and a worker, which outlives the web process', async () => {
+  const [[port], file] = [await findFreePorts(1), join(project, 'worker.json')];
+  writeFileSync(file, readFileSync(file, 'utf8').replace('8088', String(port)));
+  const env = { WORKER_PASSWORD: 'a secret', THREADKEEPER_CONFIG: 'worker.json' };
+  const first = await start(COMPILED, env);
+  await eventually(() => first.polls > 0);
+  const web = await start(COMPILED, { WORKER_PASSWORD: env.WORKER_PASSWORD, WORKER_URL: `http://127.0.0.1:${port}` });
+  // After a deploy of the worker, the web process leads.
+  await eventually(async () => (await web.send('GET', '/members')).body.length === 2);
+  await first.stop();
+  await checkService([web, await start(COMPILED, env)]);
+});
+
+t.run();

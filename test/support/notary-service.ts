@@ -1,0 +1,147 @@
+/** examples/service as a new user has it, and the checks that it has to pass however it is deployed. */
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import { pbkdf2Sync } from 'node:crypto';
+import { eventually } from './eventually.ts';
+import { end, makeShop } from './installed-shop.ts';
+import { assert } from './suite.ts';
+
+export const COMPILED = ['dist/main.js'];
+
+export class Notary {
+  readonly child: ChildProcess;
+  output = '';
+
+  constructor(child: ChildProcess) {
+    this.child = child;
+    for (const stream of [child.stdout, child.stderr]) {
+      stream?.on('data', (text) => {
+        this.output += text;
+        if (process.env.VERBOSE) process.stderr.write(`${child.pid}: ${text}`);
+      });
+    }
+  }
+
+  get url(): string {
+    return /notary is at (\S+)\n/.exec(this.output)?.[1] ?? '';
+  }
+
+  get isRunning(): boolean {
+    return this.child.exitCode === null && this.child.signalCode === null;
+  }
+
+  get polls(): number {
+    return this.output.split('polled the partner').length - 1;
+  }
+
+  async send(method: string, path: string, body?: string) {
+    const response = await fetch(this.url + path, { method, body: body ?? null });
+    return { status: response.status, body: JSON.parse(await response.text()) };
+  }
+
+  async upload(id: string, text = 'tea'): Promise<number> {
+    return (await this.send('PUT', `/documents/${id}`, text)).status;
+  }
+
+  async change(settings: object): Promise<void> {
+    assert.is((await this.send('PATCH', '/settings', JSON.stringify(settings))).status, 200, this.output);
+  }
+
+  /** The job's result, or the message of its failure. */
+  async sealOf(id: string) {
+    const read = () => this.send('GET', `/documents/${id}`);
+    await eventually(async () => (await read()).status !== 404);
+    return (await read()).body;
+  }
+
+  async stop(): Promise<void> {
+    assert.is(await end(this.child, 'SIGTERM'), 0, this.output);
+  }
+}
+
+export function makeService() {
+  const project = makeShop('service');
+  const started: Notary[] = [];
+
+  async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Notary> {
+    const options = { cwd: project.project, env: { ...project.env, PORT: '0', ...env } };
+    const notary = new Notary(spawn(process.execPath, args, options));
+    started.push(notary);
+    await eventually(() => notary.url !== '' || !notary.isRunning);
+    assert.ok(notary.isRunning, notary.output);
+    return notary;
+  }
+
+  async function killAll(): Promise<void> {
+    for (const { isRunning, child } of started.splice(0)) if (isRunning) await end(child, 'SIGKILL');
+  }
+
+  return { ...project, start, killAll };
+}
+
+/** Changes go through the first process, and uploads through the last. It stops all of them. */
+export async function checkService(all: readonly [Notary, ...Notary[]]): Promise<void> {
+  const [first, last = first] = all;
+  await checkMembers(all);
+  await checkSettings(first, last);
+  await checkJobs(all, last);
+  await checkLock(all);
+  await checkLeaderAndStop(all);
+}
+
+async function checkMembers(all: readonly Notary[]): Promise<void> {
+  const urls = String(all.map(({ url }) => url).sort());
+  for (const one of all) await eventually(async () => String((await one.send('GET', '/members')).body.sort()) === urls);
+}
+
+/** A change reaches each reader a moment after its commit, so an upload is repeated until it has. */
+async function checkSettings(first: Notary, last: Notary): Promise<void> {
+  assert.is((await last.sealOf('samples/2')).rounds, 100_000);
+  for (const [changes, status] of [
+    [{ isOpen: false }, 503],
+    [{ isOpen: true, quota: 0 }, 429],
+    [{ quota: 1000, rounds: 7 }, 202],
+  ] as const) {
+    await first.change(changes);
+    let tries = 0;
+    await eventually(async () => (await last.upload(`ada/${status}-${++tries}`)) === status, { everyMs: 100 });
+  }
+  assert.is(await last.upload('ada/will'), 202);
+  const { seal, rounds } = await first.sealOf('ada/will');
+  assert.equal([seal, rounds], [pbkdf2Sync('tea', 'ada/will', 7, 32, 'sha256').toString('hex'), 7]);
+}
+
+async function checkJobs(all: readonly Notary[], last: Notary): Promise<void> {
+  const threads = new Set<number>();
+  // A thread that is still loading gets no job.
+  for (let round = 0; threads.size < 2; round += 1) {
+    const ids = Array.from({ length: 4 }, (_, n) => `user-${round}/${n}`);
+    assert.equal(await Promise.all(ids.map((id) => last.upload(id))), [202, 202, 202, 202]);
+    for (const id of ids) threads.add((await last.sealOf(id)).threadId);
+    assert.ok([...threads].every((id) => id > 0) && round < 200, `the jobs ran on the threads ${[...threads]}`);
+  }
+  await last.upload('ada/empty', '');
+  assert.match(await last.sealOf('ada/empty'), /the document is empty/);
+  const pages = () => all.flatMap(({ output }) => output.match(/^paged: .*/gm) ?? []);
+  await eventually(() => pages().length > 0);
+  assert.equal(pages(), ['paged: hash ada/empty: the document is empty']);
+}
+
+async function checkLock(all: readonly Notary[]): Promise<void> {
+  const responses = await Promise.all([...all, ...all].map((one) => one.send('POST', '/reports')));
+  const reports = responses.map(({ body }) => body).sort((a, b) => a.fence - b.fence);
+  for (const [at, { fence, fromMs }] of reports.entries()) {
+    const before = reports[at - 1] ?? { fence: -1, toMs: 0 };
+    assert.ok(fence > before.fence && fromMs >= before.toMs, JSON.stringify(reports));
+  }
+}
+
+/** The first process was alone when it entered the election. The others outlive it, and take over. */
+async function checkLeaderAndStop([first, ...others]: readonly [Notary, ...Notary[]]): Promise<void> {
+  await eventually(() => first.polls > 0);
+  for (const other of others) assert.is(other.polls, 0);
+  await first.stop();
+  if (others.length > 0) await eventually(() => others.some(({ polls }) => polls > 0));
+  await checkMembers(others);
+  for (const other of others) await other.stop();
+}
