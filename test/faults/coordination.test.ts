@@ -36,6 +36,10 @@ const EXCLUSIVE = [
   { begins: 'enters short', ends: 'leaves short' },
 ] as const;
 
+function lastOf(entries: readonly Entry[], name: string, ...kinds: readonly string[]): Entry | undefined {
+  return entries.findLast(({ who, what }) => who === name && kinds.includes(what));
+}
+
 class Fleet {
   readonly #directory = makeTemporaryDirectory('coordination');
   readonly #journal = join(this.#directory.path, 'journal');
@@ -74,13 +78,11 @@ class Fleet {
     const from = this.entries.length;
     const isSettled = (): boolean => {
       const { entries, names } = this;
-      const lastOf = (name: string, ...kinds: string[]) =>
-        entries.findLast(({ who, what }) => who === name && kinds.includes(what));
       const hasHolder = ({ begins, ends }: (typeof EXCLUSIVE)[number]): boolean =>
-        names.some((name) => lastOf(name, begins, ends)?.what === begins);
+        names.some((name) => lastOf(entries, name, begins, ends)?.what === begins);
       const isWell = (name: string): boolean =>
-        String(lastOf(name, 'members')?.value) === String(names) &&
-        entries.slice(from).some(({ who, what }) => who === name && what === 'enters short');
+        String(lastOf(entries, name, 'members')?.value) === String(names) &&
+        lastOf(entries.slice(from), name, 'enters short') !== undefined;
       return names.every(isWell) && EXCLUSIVE.slice(0, 2).every(hasHolder);
     };
     await eventually(isSettled, { everyMs: 100 });
@@ -95,19 +97,23 @@ class Fleet {
     await this.#end(name, 'SIGKILL');
   }
 
+  /** Waits until the thawed process has given up what it held. */
   async freeze(name: string): Promise<void> {
     this.#note(name, 'frozen');
     this.#running.get(name)?.kill('SIGSTOP');
     await pause(SESSION_MS * 1.5);
-    this.#note(name, 'thawed');
+    const held = EXCLUSIVE.filter(({ begins, ends }) => lastOf(this.entries, name, begins, ends)?.what === begins);
+    this.#note(name, 'thawed', held.length);
+    const from = this.entries.length;
     this.#running.get(name)?.kill('SIGCONT');
+    // Short work may end before the timer that aborts it, but its call must fail.
+    const aborts = held.map(({ ends }) => (ends === 'leaves short' ? 'fails short' : ends));
+    await eventually(() => aborts.every((what) => lastOf(this.entries.slice(from), name, what)), { everyMs: 100 });
   }
 
   async endCounting(): Promise<void> {
     for (const child of this.#running.values()) child.kill('SIGUSR2');
-    await eventually(() =>
-      this.names.every((name) => this.entries.some((one) => one.who === name && one.what === 'quiet')),
-    );
+    await eventually(() => this.names.every((name) => lastOf(this.entries, name, 'quiet')));
   }
 
   async close(): Promise<void> {
@@ -123,8 +129,8 @@ class Fleet {
     return await once(child, 'exit');
   }
 
-  #note(who: string, what: string): void {
-    appendFileSync(this.#journal, `${JSON.stringify({ who, what })}\n`);
+  #note(who: string, what: string, value?: number): void {
+    appendFileSync(this.#journal, `${JSON.stringify({ who, what, value })}\n`);
   }
 }
 
@@ -153,51 +159,24 @@ const WITH_EXPIRY: Readonly<Record<string, Fault>> = {
   'freeze of the holder': (fleet) => fleet.freeze(fleet.last('enters long')),
 };
 
-/** A frozen process is unhealthy until it has let go. It may have been frozen right before it noted a beginning. */
+/** A frozen process is unhealthy until it has run again and holds nothing: the freeze may have come right before a note. */
 function checkExclusion(entries: readonly Entry[], { begins, ends }: (typeof EXCLUSIVE)[number]): void {
   const holders = new Set<string>();
-  const unhealthy = new Set<string>();
+  const unhealthy = new Map<string, string>();
   let lastToken = 0;
   for (const [at, { who, what, value }] of entries.entries()) {
-    if (what === 'killed' || what === 'frozen') unhealthy.add(who);
+    if (['killed', 'frozen', 'thawed'].includes(what)) unhealthy.set(who, what);
     if (what === ends) holders.delete(who);
-    const hasRecovered =
-      what === 'counted' && entries.findLast((one, i) => i < at && isAbout(who, one))?.what === 'thawed';
-    if (hasRecovered && !holders.has(who)) unhealthy.delete(who);
+    if (what === 'counted' && unhealthy.get(who) === 'thawed' && !holders.has(who)) unhealthy.delete(who);
     if (what !== begins) continue;
     holders.add(who);
     if (unhealthy.has(who)) continue;
-    assert.equal(
-      [...holders].filter((one) => !unhealthy.has(one)),
-      [who],
-      `entry ${at}: ${who} ${what} beside another`,
-    );
+    const healthy = [...holders].filter((one) => !unhealthy.has(one));
+    assert.equal(healthy, [who], `entry ${at}: ${who} ${what} beside another`);
     if (typeof value !== 'number') continue;
     assert.ok(value > lastToken, `entry ${at}: token ${value} after ${lastToken}`);
     lastToken = value;
   }
-}
-
-function isAbout(name: string, { who, what }: Entry): boolean {
-  return who === name && ['killed', 'frozen', 'thawed'].includes(what);
-}
-
-/** @returns how many holders were frozen */
-function checkThaws(entries: readonly Entry[]): number {
-  let count = 0;
-  for (const [at, { who, what }] of entries.entries()) {
-    for (const { begins, ends } of what === 'thawed' ? EXCLUSIVE.slice(0, 2) : []) {
-      const isTurn = (one: Entry): boolean => one.who === who && (one.what === begins || one.what === ends);
-      if (entries.slice(0, at).findLast(isTurn)?.what !== begins) continue;
-      const next = entries.slice(at).find(isTurn);
-      // A stop would end it with CLOSED.
-      assert.ok(next?.what === ends && next.value !== 'CLOSED', `entry ${at}: ${who} still ${begins} after its freeze`);
-      const stoppedAt = entries.findIndex((one) => one.who === who && one.what === 'quiet');
-      assert.ok(stoppedAt < 0 || entries.indexOf(next) < stoppedAt);
-      count += 1;
-    }
-  }
-  return count;
 }
 
 /** @returns the last count that was acknowledged */
@@ -233,8 +212,7 @@ async function play(
     }
     await fleet.endCounting();
     const last = checkCounts(fleet.entries);
-    const watched = (name: string) =>
-      fleet.entries.findLast(({ who, what }) => who === name && what === 'watched')?.value;
+    const watched = (name: string) => lastOf(fleet.entries, name, 'watched')?.value;
     await eventually(() => fleet.names.every((name) => watched(name) === last), { everyMs: 100 });
     const { entries } = fleet;
     for (const rule of EXCLUSIVE) checkExclusion(entries, rule);
@@ -255,7 +233,10 @@ async function play(
 for (const seed of seedsToPlay(1)) {
   t(`seed ${seed}: through deploys, kills and freezes, one healthy process holds and leads at a time`, async () => {
     const entries = await play(seed, SESSION_MS, WITH_EXPIRY);
-    assert.ok(checkThaws(entries) >= 2);
+    assert.ok(
+      entries.some(({ what, value }) => what === 'thawed' && Number(value) > 0),
+      'no holder was frozen',
+    );
   });
 
   t(

@@ -4,6 +4,7 @@ import { type App, defineApp } from '../../runtime/app/index.ts';
 import { startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { startKazooClaim } from '../support/kazoo-claim.ts';
 import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const ROUNDS = 25;
 
@@ -48,12 +49,14 @@ t('kazoo shares a lock with an app that has a client port', async () => {
 
 t('kazoo shares a lock with an app on Apache ZooKeeper', async () => {
   const apache = await startApacheZooKeeper({});
-  const app = defineApp({ config: { ensemble: { connect: apache.connectString } }, log() {} });
+  const directory = makeTemporaryDirectory('beside-kazoo');
+  const app = defineApp({ config: { ensemble: { connect: apache.connectString } }, cwd: directory.path, log() {} });
   try {
     await takeTurns(app, apache.connectString);
   } finally {
     await app.stop();
     await apache.stop();
+    directory.remove();
   }
 });
 

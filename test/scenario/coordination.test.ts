@@ -341,7 +341,7 @@ for (const threads of [0, 2]) {
     await eventually(async () => isDeepStrictEqual(await ask('seen'), all));
     const count = (text: string): number => lines.filter((line) => line.includes(text)).length;
     assert.is(count('has an invalid value'), 1);
-    await eventually(() => count('a subscriber to the watch of') >= 4 * Math.max(1, threads));
+    await eventually(() => count('a subscription to the watch of') >= 4 * Math.max(1, threads));
     assert.is((await runtime.status()).pipelines.pipelines[0]?.threadRestarts, 0);
   });
 }

@@ -187,6 +187,11 @@ export class LazyCoordinator {
     return this.#loading;
   }
 
+  /** See `Coordinator.resign`. */
+  resign(): void {
+    void this.#loading?.then((one) => one.resign());
+  }
+
   /** See `Coordinator.interrupt`. */
   async interrupt(): Promise<boolean> {
     return (await this.#loading?.then((one) => one.interrupt())) ?? true;

@@ -44,8 +44,9 @@ export class Coordinator {
   readonly locks: Locks;
   readonly #parts: CoordinatorParts;
   #recipes: Promise<Recipes> | null = null;
-  /** Replaced after each abort. */
+  /** They end the locks, and the elections and groups. Each is replaced when it aborts. */
   #stopping = sharedAbort();
+  #resigning = sharedAbort();
 
   constructor(parts: CoordinatorParts) {
     this.#parts = parts;
@@ -98,8 +99,16 @@ export class Coordinator {
     return await (await this.#open()).client(options);
   }
 
-  /** Leaves all elections and groups, and ends all locks. @returns false if a lock's work did not end within `stopTimeoutMs` */
+  /** Leaves all elections and groups, and completes their observables. */
+  resign(): void {
+    const resigning = this.#resigning;
+    this.#resigning = sharedAbort();
+    resigning.abort();
+  }
+
+  /** Resigns, and ends all locks. @returns false if a lock's work did not end within `stopTimeoutMs` */
   async interrupt(): Promise<boolean> {
+    this.resign();
     const stopping = this.#stopping;
     this.#stopping = sharedAbort();
     // With `unavailable`, a handler that fails with it uses no attempt.
@@ -135,7 +144,7 @@ export class Coordinator {
         if (cause !== logged) seams.log.warn(`${subject} is interrupted, and continues as soon as it can: ${cause}`);
         logged = cause;
       };
-      void withAnySignal([this.#stopping.signal], async (signal, abort) => {
+      void withAnySignal([this.#resigning.signal], async (signal, abort) => {
         subscriber.add(() => abort(null));
         try {
           const attempt = async (): Promise<void> => await act(await this.#open(), subscriber, signal);

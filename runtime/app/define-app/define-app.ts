@@ -228,7 +228,8 @@ export class App extends CoordinatedOperations {
   async #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
     if (isBuilding()) {
       const fix = "render this route at request time (in Next.js: export const dynamic = 'force-dynamic')";
-      throw new Error(`the app does not run during a build: ${fix}`);
+      // With this code, a watch does not try again, which would keep the build from ending.
+      throw Object.assign(new Error(`the app does not run during a build: ${fix}`), { code: 'CLOSED' });
     }
     return await act(await this.#withHost((host) => host.runtimeFor(this.#definition)));
   }

@@ -181,6 +181,7 @@ export class JoinedRuntime extends RemoteRuntime {
   windDown(hasReaders: () => boolean): void {
     this.#hasReaders = hasReaders;
     void this.consumers.finish('work');
+    this.coordination.resign();
     this.#succession.giveWay();
     this.#runtime?.windDown(hasReaders);
   }

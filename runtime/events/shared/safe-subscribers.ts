@@ -103,7 +103,7 @@ function reporterOf({ path, log }: SafetyOptions): (error: unknown) => void {
   let logged: string | null = null;
   return (error) => {
     const { message, stack } = failureOf(error);
-    if (message !== logged) log.warn(`a subscriber to the watch of ${path} has failed: ${message}`, stack);
+    if (message !== logged) log.warn(`a subscription to the watch of ${path} has failed: ${message}`, stack);
     logged = message;
   };
 }
