@@ -3,7 +3,7 @@
  * The ids of events also depend on its time: a key's later run may start with the same id, and `sql` would skip what it emits.
  */
 
-import { createHash } from 'node:crypto';
+import * as crypto from 'node:crypto';
 import { unescape as unescaped } from 'node:querystring';
 import { type CloudEvent, type Delivery, emitIdOf } from '../../core/hooks/index.ts';
 import type { WorkflowRun } from './run-state.ts';
@@ -37,5 +37,7 @@ export function parentOf(event: CloudEvent | undefined): WorkflowRun['parent'] {
 }
 
 export function digestOf(...parts: readonly unknown[]): string {
-  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24);
+  const text = JSON.stringify(parts);
+  // `hash` is several times faster, and missing before Node.js 20.12.
+  return (crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text).digest('hex')).slice(0, 24);
 }

@@ -1,6 +1,6 @@
 /** `runsOf`: one handle for the runs of a workflow or a job. It only uses the methods that every kind of runtime has. */
 
-import { randomBytes } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import type { Observable } from 'rxjs';
 import {
   defineTopic,
@@ -384,5 +384,5 @@ let lastKeyTime = 0;
 /** It has no slash, which would make it a tenant's. */
 function newKey(): string {
   lastKeyTime = Math.max(lastKeyTime + 1, 1000 * Date.now());
-  return `${lastKeyTime.toString(36).padStart(11, '0')}-${randomBytes(6).toString('hex')}`;
+  return `${lastKeyTime.toString(36).padStart(11, '0')}-${randomUUID().slice(-12)}`;
 }

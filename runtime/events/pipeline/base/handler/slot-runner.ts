@@ -115,7 +115,7 @@ export class SlotRunner implements HandlerRunner {
   #stopIdleTimer = (): void => {};
   /** Set while idle threads end. New work waits, because the handler may hold something that only one may have. */
   #ending: Promise<void> | null = null;
-  #turn: NodeJS.Immediate | null = null;
+  #hasTaskEnds = false;
   #isClosed = false;
 
   constructor(options: SlotRunnerOptions) {
@@ -130,8 +130,7 @@ export class SlotRunner implements HandlerRunner {
     const { limits, contextsOf, threads, concurrency, host, startTimer } = options;
     const onEnd: SentTasks['onEnd'] = (callId, end) => {
       this.tasks?.end(callId, end);
-      if (host.isInline) this.#tell([]);
-      else this.#tellAfterTurn();
+      this.#tellOfTaskEnds();
     };
     this.tasks = new SentTasks({
       slots: threads * concurrency,
@@ -443,10 +442,12 @@ export class SlotRunner implements HandlerRunner {
     this.tasks?.sendRecalled();
   }
 
-  /** Each task reports its end by itself. This way, the outcomes of one turn go back to their thread in one message. */
-  #tellAfterTurn(): void {
-    this.#turn ??= setImmediate(() => {
-      this.#turn = null;
+  /** Each task reports its end by itself. This way, those that end together take one pass of the sink, and one message back. */
+  #tellOfTaskEnds(): void {
+    if (this.#hasTaskEnds) return;
+    this.#hasTaskEnds = true;
+    (this.#options.host.isInline ? queueMicrotask : setImmediate)(() => {
+      this.#hasTaskEnds = false;
       this.#tell([]);
     });
   }
