@@ -45,6 +45,7 @@ export class JobHandler {
   readonly #definition: JobDefinition;
   readonly #context: HandlerContext;
   readonly #warn: WarnOfKey;
+  readonly #inform: WarnOfKey;
   readonly #createdMs: number;
   /**
    * By task: its key's latest record, if that has changed since the task was queued. A task gets the committed one, so it could
@@ -56,6 +57,7 @@ export class JobHandler {
     this.#definition = definition;
     this.#context = context;
     this.#warn = warningsOf(context);
+    this.#inform = warningsOf(context, 'info');
     this.#createdMs = context.clock.now();
     catchRejections();
   }
@@ -217,6 +219,8 @@ export class JobHandler {
     const { record, replies, tasks } = turn;
     const { job } = record;
     for (const [kind, text, error] of turn.warnings) this.#warn(key, kind, text, error);
+    if (turn.hasIgnored)
+      this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
     if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
     for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
     const result = job?.result?.value;

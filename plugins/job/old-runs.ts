@@ -94,7 +94,7 @@ function jobOf(head: OldHead, { start, result }: OldEntries, entries: readonly E
   const job = jobOfRun({ ...head, ...held, event, steps, result: result?.value ?? head.result });
   Object.assign(job, { number: head.number ?? 0, start: startOf(job.start.id, start ?? { event }) });
   if (head.isJob) return withTask(job, head, steps);
-  return head.status === 'running' ? { ...job, phase: 'failed', error: WAS_WORKFLOW, dueAtMs: undefined } : job;
+  return head.status === 'running' ? { ...job, phase: 'failing', error: WAS_WORKFLOW, dueAtMs: undefined } : job;
 }
 
 function withTask(job: Job, { retries, retry, held }: OldHead, steps: readonly OldStep[]): Job {

@@ -2,7 +2,7 @@
 
 import { taskOf } from '../runs/attempts.ts';
 import type { StepRetry } from '../runs/context.ts';
-import { finish, queue, retry } from './actions.ts';
+import { finish, isExhausted, queue, retry } from './actions.ts';
 import { isEnd } from './phases.ts';
 import { type Job, TASKS } from './record.ts';
 import { beginNext, takeOver } from './starts.ts';
@@ -16,7 +16,8 @@ export function proceed(turn: Turn): void {
 function step(turn: Turn, job: Job): boolean {
   const { phase, task, dueAtMs = 0 } = job;
   const { next } = turn.record;
-  if (next !== undefined && isEnd(phase)) beginNext(turn, job, next);
+  if (isEnd(phase) && isEndedByHand(job)) finish(turn, job, phase);
+  else if (next !== undefined && isEnd(phase)) beginNext(turn, job, next);
   else if (next !== undefined && phase === 'postponed') takeOver(turn, job, next);
   else if (task !== undefined) return false;
   else if (phase === 'delayed' || phase === 'postponed') return dueAtMs <= turn.nowMs && wake(turn, job);
@@ -25,6 +26,11 @@ function step(turn: Turn, job: Job): boolean {
   else if (phase === 'failing') continueFailure(turn, job);
   else return false;
   return true;
+}
+
+/** `setState` or a conversion has only set its phase. */
+function isEndedByHand(job: Job): boolean {
+  return job.endedAtMs === undefined || (job.callers !== undefined && !isExhausted(job));
 }
 
 function wake(turn: Turn, job: Job): true {

@@ -101,6 +101,7 @@ function runNext(turn: Turn, job: Job, input: StartInput): void {
 }
 
 function join(turn: Turn, job: Job, { caller }: StartInput): void {
+  turn.hasIgnored = true;
   addCaller(turn, turn.record.next ?? job, caller);
 }
 

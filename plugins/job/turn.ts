@@ -43,6 +43,8 @@ export interface Turn extends Circumstances {
   clearsStream?: true;
   /** The job is retried or replaced, so a timer `retry` that is still set must not fire. */
   voidsRetry?: true;
+  /** The start is dropped, as `ifOpen: 'ignore'` asks. */
+  hasIgnored?: true;
   /** A cancel or a retry has had an effect. */
   hasActed?: true;
   readonly warnings: (readonly [kind: string, text: string, error?: unknown])[];

@@ -8,7 +8,10 @@ const WARN_KINDS_MAX = 1000;
 
 export type WarnOfKey = (key: string | null, kind: string, text: string, error?: unknown) => void;
 
-export function warningsOf({ clock, log }: Pick<HandlerContext, 'clock' | 'log'>): WarnOfKey {
+export function warningsOf(
+  { clock, log }: Pick<HandlerContext, 'clock' | 'log'>,
+  level: 'warn' | 'info' = 'warn',
+): WarnOfKey {
   /** By kind: the elapsed time of the last warning, and how many were left out since. */
   const warned = new Map<string, { readonly atMs: number; more: number }>();
   return (key, kind, text, error) => {
@@ -18,6 +21,6 @@ export function warningsOf({ clock, log }: Pick<HandlerContext, 'clock' | 'log'>
     warned.set(kind, { atMs: clock.elapsedMs(), more: 0 });
     const more = last?.more ? ` (and ${last.more} more like this)` : '';
     const { stack } = propertiesOf(error);
-    log.warn(`run ${JSON.stringify(key)}: ${text}${more}`, typeof stack === 'string' ? stack : undefined);
+    log[level](`run ${JSON.stringify(key)}: ${text}${more}`, typeof stack === 'string' ? stack : undefined);
   };
 }

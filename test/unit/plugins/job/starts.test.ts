@@ -1,7 +1,7 @@
 /** `ifOpen`, waits that use no attempt, `keepMs` by outcome, and large values, on virtual time. */
 
 import { defineTopic, fields, NonRetryableError, number, RetryLaterError } from '../../../../core/hooks/index.ts';
-import { defineJob, type JobContext, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, type JobContext, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
 import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -110,6 +110,7 @@ t('a request that ignore drops gets the result of the open job', async () => {
   await start('a', 0);
   const event = { type: 'start', partitionkey: 'k', data: 'b' };
   assert.is(await topology.request('job', event, { timeoutMs: DAY }), 'a');
+  assert.match(topology.lines.join('\n'), /run "k": a start is dropped/);
 });
 
 t('wrong settings are refused', async () => {
@@ -254,6 +255,31 @@ t('setState writes a job back unchanged, repairs it, and deletes it', async () =
   await topology.setState('job', 'k', { state: null });
   await topology.advance(DAY);
   assert.equal([await collect(topology.states('job')), await collect(topology.entries('job', 'k'))], [[], []]);
+});
+
+t('a job that setState ends answers its caller', async () => {
+  await open();
+  const repair = async () => {
+    await topology.clock.wait(MINUTE, new AbortController().signal);
+    await topology.setState('job', 'k', { state: { ...(await jobs.get('k')), status: 'done', result: 'by hand' } });
+  };
+  const asked = topology.request('job', { type: 'start', partitionkey: 'k', data: 'a' }, { timeoutMs: DAY });
+  assert.equal([(await Promise.all([asked, repair()]))[0], await jobs.result('k')], ['by hand', 'by hand']);
+});
+
+t('if a workflow becomes a job, its open runs fail and say why, and a retry runs them as jobs', async () => {
+  const place = { propagator: 'log', clock: new VirtualClock(), znodes: new MapZnodes() };
+  const workflow = defineWorkflow({ name: 'job', version: 1, run: (_, { sleep }) => sleep('long', 30 * DAY) });
+  topology = await testTopology({ ...place, handlers: [workflow] });
+  await runsOf(topology, workflow).start('a', k);
+  await topology.advance(DAY);
+  await topology.close();
+  const job = defineJob({ name: 'job', run: ({ data }) => data });
+  topology = await testTopology({ ...place, handlers: [job], seed: 2 });
+  await topology.advance(30 * DAY);
+  assert.match(await failure(runsOf(topology, job).result('k')), /started as a workflow/);
+  await runsOf(topology, job).retry('k');
+  assert.is(await runsOf(topology, job).result('k'), 'a');
 });
 
 t("the requests of an earlier release's handle get their replies", async () => {
