@@ -9,16 +9,14 @@ import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 
 const LOOK_MS = 50;
-const STUCK_MS = 10_000;
+/** A load that has read nothing by then probably cannot reach its broker. One that has begun may pause for longer, to save. */
+const BEGIN_MS = 10_000;
 
 export async function untilLoaded(pipelines: Pick<Pipelines, 'status'>, log: Log): Promise<void> {
-  let last = { progress: '', atMs: monotonicMs() };
-  for (; ; await pause(LOOK_MS)) {
+  for (const lateMs = monotonicMs() + BEGIN_MS; ; await pause(LOOK_MS)) {
     const loading = pipelines.status().pipelines.filter(({ partitions }) => partitions?.loadedShare !== undefined);
     if (loading.length === 0) return;
-    const progress = loading.map(({ partitions }) => partitions?.loadedShare).join();
-    if (progress !== last.progress) last = { progress, atMs: monotonicMs() };
-    if (monotonicMs() - last.atMs < STUCK_MS) continue;
+    if (monotonicMs() < lateMs || loading.some(({ partitions }) => partitions?.loadedShare !== 0)) continue;
     const names = loading.map(({ name }) => name).join(', ');
     return log('warn', `the app starts, but cannot load the keys of ${names} yet: other processes keep that work`);
   }

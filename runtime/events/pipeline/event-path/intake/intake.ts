@@ -114,8 +114,6 @@ export class Intake {
   readonly guard: CrashGuard | null;
   /** Increases whenever partitions have been loaded. */
   loads = 0;
-  /** Whether it stays out of its group, because its store is not loaded yet. */
-  isHeldBack = false;
   readonly #options: IntakeOptions;
   readonly #marks: EndMarks;
   readonly #sharedHomes: Homes | null;
@@ -131,6 +129,7 @@ export class Intake {
   #loading: Promise<void> | null = null;
   #loadingSinceMs: number | null = null;
   #wasLoaded = false;
+  #isHeldBack = false;
   #mayHaveRedrives = false;
   /** Deliveries that are pulled, and wait for their schema or for their partition to be loaded. */
   #arriving: readonly Delivery[] = [];
@@ -184,7 +183,7 @@ export class Intake {
   /** A partition would wait for the load, while its present owner could run it. Never rejects. */
   async #loadBeforeJoining(): Promise<void> {
     const { clock } = this.#options.seams;
-    this.isHeldBack = true;
+    this.#isHeldBack = true;
     await new Promise<void>((resolve) => (this.#onStarted = resolve));
     // Each read ends where the topic did at its beginning, and the other processes keep writing.
     for (let tries = 0, tookMs = Infinity; tookMs > CAUGHT_UP.withinMs && tries < CAUGHT_UP.tries; tries += 1) {
@@ -192,7 +191,7 @@ export class Intake {
       await this.store.mirror.catchUp().catch(() => {}); // closed
       tookMs = clock.elapsedMs() - beganMs;
     }
-    this.isHeldBack = false;
+    this.#isHeldBack = false;
   }
 
   #makeHomes(): Homes | null {
@@ -242,9 +241,17 @@ export class Intake {
     return this.#homes?.holdUp ?? null;
   }
 
+  /** From 0 to 1, while it stays out of its group because its store is not loaded. Null afterwards. */
+  get loadedShare(): number | null {
+    const { isReady, loading } = this.store.mirror;
+    if (!this.#isHeldBack) return null;
+    return isReady ? 1 : (loading?.share ?? 0);
+  }
+
   get partitionProblem(): string | null {
-    const percent = Math.floor(100 * (this.store.mirror.loading?.share ?? 0));
-    if (this.isHeldBack) return `this process takes partitions once it has loaded its store of keys (${percent} %)`;
+    const share = this.loadedShare;
+    if (share !== null)
+      return `this process takes partitions once it has loaded its keys (${Math.floor(100 * share)} %)`;
     return this.subscription.handovers?.notice() ?? this.homesHoldUp;
   }
 

@@ -413,7 +413,7 @@ export class Pipeline {
     const { intake, topic } = this;
     if (this.#state === 'closed' || !intake?.store.isShared || !intake.subscription.hasAssignments) return {};
     const all = topic.propagator.partitionCount() ?? 1;
-    const loading = intake.isHeldBack && { loadedShare: intake.store.mirror.loading?.share ?? 0 };
+    const loading = intake.loadedShare !== null && { loadedShare: intake.loadedShare };
     return { partitions: { own: intake.partitions.length, all, ...loading } };
   }
 
