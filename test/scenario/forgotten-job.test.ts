@@ -71,7 +71,7 @@ t('on Kafka, starts that another process writes are reported, until a group read
   const ensemble = { ...own, kafkaPort: 0, kafkaInitialRebalanceDelayMs: 0 };
   const broker = await start({ config: { ensemble }, log: () => {} });
   const brokers = `127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`;
-  const propagator = { use: 'kafka', options: { brokers, partitions: 1 } };
+  const propagator = { use: 'kafka', options: { brokers, partitions: 1, prefix: 'app.' } };
   const shared = { propagator, ensemble: { connect: `127.0.0.1:${broker.clientPorts[0]}/app` } };
   const web = await start({ config: { ensemble: own, propagator, topics: { old: {} } }, log: () => {} });
   const untilFound = (count: number) =>
@@ -92,7 +92,7 @@ t('on Kafka, starts that another process writes are reported, until a group read
     await deploy([kept], shared);
     await untilLogged();
     assert.match(formatStatus(await app.status()), /nothing reads topic old.* up to 2 events since pipeline old/);
-    await (await broker.eventLog()).seek('old', 'audit', 'end');
+    await (await broker.eventLog()).seek('app.old', 'audit', 'end');
     await untilFound(0);
   } finally {
     for (const runtime of [app, web, broker]) await runtime.close();

@@ -60,10 +60,10 @@ t.after.each(async () => {
   place.remove();
 });
 
-async function restart(side: Side, { pipelines = true } = {}): Promise<void> {
+async function restart(side: Side, { pipelines = true, prefix = '' } = {}): Promise<void> {
   await app?.stop();
   lines = [];
-  const propagator = side === 'log' ? 'log' : { use: 'kafka', options: { brokers: broker } };
+  const propagator = side === 'log' ? 'log' : { use: 'kafka', options: { brokers: broker, ...(prefix && { prefix }) } };
   const ensemble = { replicas: 1, clientPort: 0, dataDir: place.path, kafkaPort: ownPort, registryPort: 0 };
   app = await start({
     config: { strict: true, ...flow, ensemble, propagator },
@@ -113,6 +113,25 @@ async function offsetsIn(runtime: Runtime): Promise<string> {
   const topics = await runtime.topics();
   return topics.map(({ topic, partitions }) => `${topic}: ${partitions.map(({ highWater }) => highWater)}`).join('; ');
 }
+
+t('with a prefix, topics, offsets and state move to Kafka and back, and no event runs again', async () => {
+  const address = `kafka://${broker}?prefix=staging.`;
+  await restart('log');
+  await count('ada', 1);
+  assert.match(await events('move', '--all', '--to', address), /^0 .*"prefix":"staging\."/s);
+  await restart('kafka', { prefix: 'staging.' });
+  await count('ada', 2);
+  assert.equal(
+    (await cluster.topics()).filter(({ topic }) => !topic.startsWith('staging.')),
+    [],
+  );
+  assert.not.match(lines.join('\n'), /another/);
+  assert.match(await events('move', '--all', '--from', `kafka://${broker}`), /^1 .*does not have the topic/s);
+  assert.match(await events('move', '--all', '--from', address), /^0 /);
+  await restart('log');
+  await count('ada', 3);
+  assert.is(calls.length, 3);
+});
 
 t('the old side stays paused and closed through a restart, and --abort opens it', async () => {
   flow = { ...flow, strict: false };
