@@ -7,6 +7,8 @@
  * Recording every attempt would cost a sync each. The price is that an event crashes two processes before its attempts count
  * (E87).
  *
+ * A process that loses a partition because its thread was blocked leaves the records as they are, so that counts as a crash too (E358).
+ *
  * An eager task runs before anything about it is committed. So the znode also says that the pipeline starts such tasks, until a clean
  * stop. A start that finds this knows that the tasks of its leftover events may have run (E196).
  */
@@ -37,7 +39,14 @@ const OFFSETS_MS = 1000;
 const SOLO_WAIT_MS = 5000;
 const SURVIVED_MIN_MS = 60_000;
 
+/** See `BlockWatch`. */
+export interface LongBlocks {
+  longBlockMs(withinMs: number): number | null;
+}
+
 export interface CrashGuardPlace {
+  /** Null unless other processes may take the partitions of one that is blocked. */
+  readonly blocks: LongBlocks | null;
   readonly znodes: Znodes;
   readonly path: string;
   /** Shared by the pipelines of a process, so that one suspect runs at a time. */
@@ -179,7 +188,21 @@ export class CrashGuard {
   /** Never rejects. */
   dropPartition(partition: number): Promise<void> {
     this.#causes.delete(partition);
+    if (this.#wasBlocked) this.#leaveRecord(partition);
     return this.#forget(this.#recorded.has(partition) ? [partition] : []);
+  }
+
+  get #wasBlocked(): boolean {
+    return this.#options.blocks?.longBlockMs(Infinity) != null;
+  }
+
+  /** The partition's next owner may have written the record by now. */
+  #leaveRecord(partition: number): void {
+    this.#recorded.delete(partition);
+    this.#suspects.delete(partition);
+    if (this.#solo?.event.partition !== partition) return;
+    this.#solo.release();
+    this.#solo = null;
   }
 
   /** Whether the next event may start now. After `wait`, `onChange` follows. A failure means that the event is the cause. */
@@ -191,7 +214,7 @@ export class CrashGuard {
     const cause = this.#causes.get(event.partition);
     if (cause !== undefined && isIdOf(event, cause.crashes.id)) {
       cause.event = event;
-      return failureOf(cause.crashes);
+      return this.#failureOf(cause.crashes);
     }
     const suspects = this.#suspects.get(event.partition);
     if (suspects === undefined || !isLeftover(event, suspects)) return 'start';
@@ -209,7 +232,7 @@ export class CrashGuard {
     event.attempt -= 1;
     this.#suspects.clear();
     this.#causes.set(event.partition, { crashes, event, isRecorded: false });
-    return failureOf(crashes);
+    return this.#failureOf(crashes);
   }
 
   /** The sink calls this after every change, so that the records follow what becomes of a suspect. */
@@ -294,7 +317,7 @@ export class CrashGuard {
     const left = this.#left;
     this.#stopTimer();
     this.#stopTimer = startTimer(ms, () => {
-      if (this.#solo !== null || this.#left !== left) this.#forgetAfter(ms);
+      if (this.#solo !== null || this.#left !== left || this.#wasBlocked) this.#forgetAfter(ms);
       else void this.#forget([...this.#recorded]);
     });
   }
@@ -336,14 +359,15 @@ export class CrashGuard {
     return found;
   }
 
+  #failureOf({ count }: Crashes): Failure {
+    const or = this.#options.blocks === null ? '' : ', or was blocked until it lost its partition';
+    return { message: `the process ended ${count} times while this event ran alone${or}`, retryable: false };
+  }
+
   #end(): void {
     this.#stopTimer();
     this.#solo?.release();
   }
-}
-
-function failureOf({ count }: Crashes): Failure {
-  return { message: `the process ended ${count} times while this event ran alone`, retryable: false };
 }
 
 function isLeftover({ kind, stored, delivery }: PendingEvent, { atMs, end }: Leftovers): boolean {

@@ -38,6 +38,7 @@ import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
+import type { LongBlocks } from '../../event-path/intake/crash-guard.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
 import type { AwaitedCalls } from './awaited-calls.ts';
 import type { DetachedCalls } from './detached-calls.ts';
@@ -68,11 +69,6 @@ interface Attempt {
   abortedBy: AbortCause | null;
   /** Lets the suspects of other pipelines run. */
   readonly release: (() => void) | undefined;
-}
-
-/** See `BlockWatch`. */
-export interface LongBlocks {
-  longBlockMs(withinMs: number): number | null;
 }
 
 interface TaskAttemptsOptions {

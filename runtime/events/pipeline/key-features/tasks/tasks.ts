@@ -33,6 +33,7 @@ import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../../base/handler/task-writes.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { CommitPart, Commits, HeldCommits } from '../../event-path/commit/commit.ts';
+import type { LongBlocks } from '../../event-path/intake/crash-guard.ts';
 import type { LeavingTasks } from '../../event-path/intake/handover.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
@@ -40,7 +41,7 @@ import { AwaitedCalls } from './awaited-calls.ts';
 import { BackoffShift } from './backoff-shift.ts';
 import { DetachedCalls } from './detached-calls.ts';
 import { EagerStarts } from './eager-starts.ts';
-import { type LongBlocks, TaskAttempts } from './task-attempts.ts';
+import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
 import { type TaskIntake, TaskRecords } from './task-records.ts';
 

@@ -192,7 +192,12 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
     topic,
     subscription,
     store: makeStore(checked, { topic, subscription }, services),
-    crashes: { znodes, path: `/threadkeeper/pipelines/${pipeline}/starts`, soloRuns },
+    crashes: {
+      znodes,
+      path: `/threadkeeper/pipelines/${pipeline}/starts`,
+      soloRuns,
+      blocks: sharing && services.blocks,
+    },
     onRedrives: sharing === null ? null : onRedrives,
     moves: sharing && {
       writer: writerOf(pipeline, services, { part: `homes@${sharing.process}`, subscription }),
