@@ -78,6 +78,7 @@ export const SLOW: readonly string[] = [
   'unit/runtime/events/pipeline/operations/reload/live-limits',
   'unit/runtime/events/pipeline/operations/reload/reload',
   'unit/runtime/events/pipeline/running/sink/work',
+  'unit/runtime/events/pipeline/timers-under-load',
   'unit/runtime/events/store/ordered-store',
   'simulation/shared-pipeline',
 ];
