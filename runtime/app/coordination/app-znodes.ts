@@ -1,8 +1,6 @@
 /** The caller's side of `get`, `set` and `watch`. It has the schemas, and leaves the znodes to the operations of the table. */
 
 import { decodeData, encodeValue, pathOf, type ZnodeDefinition } from '../../../core/hooks/znode-definition.ts';
-import { hasCode } from '../../../core/kit/errors.ts';
-import { propertiesOf } from '../../../core/kit/properties.ts';
 import { SerialQueues } from '../../../core/kit/serial-queue.ts';
 import type { ZnodeState } from '../../client/watches/observe.ts';
 import { pauseIn } from '../../events/shared/safe-subscribers.ts';
@@ -10,6 +8,7 @@ import type { Seams } from '../../events/shared/seams.ts';
 import { describeInvalid, stringOf, ZnodeValues } from '../../events/shared/znode-values.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
+import { afterOlderOwner, isOfOlderOwner, OLDER_OWNER } from './older-owner.ts';
 import type { SentZnode } from './znode-host.ts';
 
 /** Each conflict means that another writer has succeeded, so only an overloaded znode gets this far. */
@@ -72,7 +71,7 @@ export class AppZnodes {
     encoding.catch(() => {});
     return this.#writes.run(path, async () => {
       const { text, value } = await encoding;
-      await this.#calls.perform('setZnode', { path, text });
+      await this.#perform('setZnode', { path, text });
       return value;
     });
   }
@@ -82,13 +81,17 @@ export class AppZnodes {
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const state = await this.#read(path);
       const { text, value } = await encode(znode, await change(await currentOf(znode, state)));
-      if (await this.#calls.perform('setZnode', { path, text, version: state.stat?.version ?? -1 })) return value;
+      if (await this.#perform('setZnode', { path, text, version: state.stat?.version ?? -1 })) return value;
     }
     throw new Error(`znode ${path} was not set: other writers were faster ${CONFLICTS_MAX} times in a row`);
   }
 
   async #read(path: string): Promise<ServedState> {
-    return stateOf(path, await this.#calls.perform('getZnode', { path }));
+    return stateOf(path, await this.#perform('getZnode', { path }));
+  }
+
+  #perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    return afterOlderOwner(() => this.#calls.perform(name, params), this.#calls.seams);
   }
 
   #served(path: string): Observable<ServedState> {
@@ -96,8 +99,8 @@ export class AppZnodes {
     return new Observable((subscriber) => {
       let hasWarned = false;
       const error = (cause: unknown): void => {
-        if (!isOfOlderVersion(cause)) return subscriber.error(cause);
-        if (!hasWarned) seams.log.warn(`the watch of ${path} waits until this version of Threadkeeper has taken over`);
+        if (!isOfOlderOwner(cause)) return subscriber.error(cause);
+        if (!hasWarned) seams.log.warn(`the watch of ${path} waits: ${OLDER_OWNER}`);
         hasWarned = true;
         pauseIn(subscriber, seams.clock, follow);
       };
@@ -107,11 +110,6 @@ export class AppZnodes {
       follow();
     });
   }
-}
-
-/** During the deploy that first uses coordination, the owner or the worker may not know its requests. */
-export function isOfOlderVersion(error: unknown): boolean {
-  return hasCode(propertiesOf(error).cause, 'UNKNOWN_REQUEST');
 }
 
 function stateOf(path: string, { data, stat, server }: SentZnode): ServedState {

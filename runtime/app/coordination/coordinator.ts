@@ -16,7 +16,7 @@ import { isRetryable, retry } from '../../kit/retry.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
-import { AppZnodes, isOfOlderVersion, type ZnodeCalls } from './app-znodes.ts';
+import { AppZnodes, type ZnodeCalls } from './app-znodes.ts';
 import { Locks } from './locks.ts';
 import type { Recipes } from './recipes.ts';
 
@@ -140,8 +140,9 @@ export class Coordinator {
     return new Observable((subscriber) => {
       let logged: string | null = null;
       const onFailure = (error: unknown): void => {
-        const cause = isOfOlderVersion(error) ? 'an older version of Threadkeeper still runs' : messageOf(error);
-        if (cause !== logged) seams.log.warn(`${subject} is interrupted, and continues as soon as it can: ${cause}`);
+        const cause = messageOf(error);
+        if (cause !== logged || hasCode(error, 'SESSION_EXPIRED'))
+          seams.log.warn(`${subject} is interrupted, and continues as soon as it can: ${cause}`);
         logged = cause;
       };
       void withAnySignal([this.#resigning.signal], async (signal, abort) => {
@@ -159,9 +160,7 @@ export class Coordinator {
 }
 
 function passes(error: unknown): boolean {
-  return (
-    isRetryable(error) || isOfOlderVersion(error) || hasCode(error, 'UNREACHABLE') || hasCode(error, 'CONNECTION_LOST')
-  );
+  return isRetryable(error) || hasCode(error, 'UNREACHABLE') || hasCode(error, 'CONNECTION_LOST');
 }
 
 function dataOf(bytes: Buffer): unknown {

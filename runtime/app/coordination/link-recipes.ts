@@ -1,13 +1,14 @@
 /** The recipes of a process that reaches its runtime through an `HttpLink`: an owner, a guest or a remote client. */
 
-import type { PluginLog } from '../../../core/hooks/steps.ts';
 import { ObservableClient } from '../../client/observable-client.ts';
+import type { Seams } from '../../events/shared/seams.ts';
 import type { HttpLink } from '../remote/http-link.ts';
 import { CARRIED_SERVER, carriedTransport, type SessionSettings } from './carrier.ts';
 import { DeadSessions } from './dead-sessions.ts';
+import { afterOlderOwner } from './older-owner.ts';
 import { SessionRecipes } from './session-recipes.ts';
 
-export function linkRecipes(link: HttpLink, log: PluginLog): SessionRecipes {
+export function linkRecipes(link: HttpLink, seams: Seams): SessionRecipes {
   const openTransport = carriedTransport({
     connect: (onPiece, signal) => link.readOnce('runtime.connect', { onPiece, signal }),
     send: (params, signal) => link.call('runtime.send', JSON.stringify(params), { signal }),
@@ -16,12 +17,12 @@ export function linkRecipes(link: HttpLink, log: PluginLog): SessionRecipes {
   return new SessionRecipes({
     async connect(options, signal) {
       const repeat = (): string => '{}';
-      const settings = await link.call<SessionSettings>('runtime.sessions', '{}', { signal, repeat });
-      const { chroot, frameBytesMax } = settings;
+      const ask = () => link.call<SessionSettings>('runtime.sessions', '{}', { signal, repeat });
+      const { chroot, frameBytesMax } = await afterOlderOwner(ask, seams, signal);
       const carried = { openTransport, followsConfig: false };
       return new ObservableClient(CARRIED_SERVER + chroot, { frameBytesMax, ...options, ...carried });
     },
     leaveBehind: dataDir === null ? undefined : (ticket) => void new DeadSessions(dataDir).add(ticket),
-    log,
+    log: seams.log,
   });
 }

@@ -21,6 +21,8 @@ import type { Group, Line, Recipes, Turn } from './recipes.ts';
 
 /** How long `close` waits for a client to reconnect. A client tries at least every two seconds. */
 const RECONNECT_MS = 3000;
+/** A takeover is shorter, and is not logged. */
+const WARN_AFTER_MS = 10_000;
 
 interface SessionRecipesOptions {
   /** Creates a client with a new session, or with the one in `options`. */
@@ -89,6 +91,7 @@ export class SessionRecipes implements Recipes {
 
   async #openShared(): Promise<ObservableClient> {
     const client = await this.client({});
+    warnOfOutages(client, this.#options.log);
     client.onState((state) => {
       if (state === 'connected') this.#endLost();
       if (state === 'lost' || state === 'closed') this.#shared = null;
@@ -116,4 +119,16 @@ export class SessionRecipes implements Recipes {
     }
     await client.close();
   }
+}
+
+function warnOfOutages(client: ObservableClient, log: PluginLog): void {
+  let timer: NodeJS.Timeout | undefined;
+  const warn = (): void => {
+    const cause = [...client.failures.values()].join('; ') || 'no response';
+    log.warn(`locks, elections and groups have had no connection for ${WARN_AFTER_MS / 1000} s: ${cause}`);
+  };
+  client.state$.subscribe((state) => {
+    clearTimeout(timer);
+    if (state === 'connecting' || state === 'suspended') timer = setTimeout(warn, WARN_AFTER_MS);
+  });
 }

@@ -115,7 +115,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     perform: (name, params) => this.perform(name, params),
     observe: (name, params) => this.observe(name, params),
     isHost: () => this.#link.direct?.isOpen === true,
-    openRecipes: async () => (await import('../coordination/link-recipes.ts')).linkRecipes(this.#link, this.seams.log),
+    openRecipes: async () => (await import('../coordination/link-recipes.ts')).linkRecipes(this.#link, this.seams),
     pipelines: () => this.configuredPipelines,
     seams: this.seams,
   }));
