@@ -290,7 +290,7 @@ export class Runtime extends CoordinatedOperations {
   }
 
   /** @internal */
-  coordinator(): Promise<Coordinator> {
+  protected coordinator(): Promise<Coordinator> {
     return this.#coordinator.load();
   }
 

@@ -102,6 +102,11 @@ class Fleet {
     this.#note(name, 'frozen');
     this.#running.get(name)?.kill('SIGSTOP');
     await pause(SESSION_MS * 1.5);
+    const owner = this.last('owner');
+    const others = String(this.names.filter((other) => other !== name));
+    // A guest's connection stays open, but its session must expire all the same.
+    if (name !== owner)
+      await eventually(() => String(lastOf(this.entries, owner, 'members')?.value) === others, { everyMs: 100 });
     const held = EXCLUSIVE.filter(({ begins, ends }) => lastOf(this.entries, name, begins, ends)?.what === begins);
     this.#note(name, 'thawed', held.length);
     const from = this.entries.length;
@@ -156,7 +161,8 @@ const WITH_EXPIRY: Readonly<Record<string, Fault>> = {
   'deploy of anyone': deploy,
   'kill of anyone': crash,
   'freeze of the leader': (fleet) => fleet.freeze(fleet.last('leads')),
-  'freeze of the holder': (fleet) => fleet.freeze(fleet.last('enters long')),
+  'freeze of a guest, if possible the holder': (fleet) =>
+    fleet.freeze([fleet.last('enters long'), ...fleet.names].find((name) => name !== fleet.last('owner')) ?? ''),
 };
 
 /** A frozen process is unhealthy until it has run again and holds nothing: the freeze may have come right before a note. */

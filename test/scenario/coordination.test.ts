@@ -7,6 +7,8 @@ import { firstValueFrom } from 'rxjs';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { connectRuntime } from '../../runtime/app/client.ts';
 import { type App, type AppConfiguration, defineApp, joinRuntime, type Runtime } from '../../runtime/app/index.ts';
+import { HISTORY_PATH } from '../../runtime/app/live-config/config-history.ts';
+import { createMissing } from '../../runtime/client/recipes/parents.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
@@ -307,6 +309,16 @@ t('without a password a remote caller gets no session, and a read-only one chang
   assert.is((await readOnly.remote.status()).invalidZnodes, undefined);
   const stranger = app({ remote: { url: readOnly.url, password: 'wrong' } });
   await assert.rejects(stranger.get(sale), /a password is required/);
+});
+
+t('get and watch hide the secrets that an earlier release has stored, as the page does', async () => {
+  const { runtime, url } = await started({ ...BASE, inMemory: true, ui: { port: 0 } });
+  const client = runtime.client();
+  const path = `${HISTORY_PATH}/1000`;
+  await createMissing(client, path, { data: () => JSON.stringify({ config: { password: 'hunter2' } }) });
+  const remote = closed(await connectRuntime(url, { log }));
+  for (const text of [await remote.get(path), (await firstValueFrom(remote.watch(path))).data])
+    assert.equal([`${text}`.includes('password'), `${text}`.includes('hunter2')], [true, false]);
 });
 
 t('while the worker is a version without coordination, calls and observables wait for the next one', async () => {

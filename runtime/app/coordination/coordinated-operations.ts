@@ -30,7 +30,7 @@ const RESERVED = /^\/(?:threadkeeper|zookeeper)(?:\/|$)/;
 
 export abstract class CoordinatedOperations extends Operations {
   /** @internal */
-  abstract coordinator(): Promise<Coordinator>;
+  protected abstract coordinator(): Promise<Coordinator>;
 
   /** @internal */
   protected get seams(): Required<Seams> {

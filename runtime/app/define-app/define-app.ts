@@ -188,7 +188,7 @@ export class App extends CoordinatedOperations {
   }
 
   /** @internal */
-  coordinator(): Promise<Coordinator> {
+  protected coordinator(): Promise<Coordinator> {
     return this.#with((runtime) => runtime.coordinator());
   }
 

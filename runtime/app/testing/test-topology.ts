@@ -463,7 +463,7 @@ export class TestTopology extends CoordinatedOperations {
   }
 
   /** @internal */
-  async coordinator(): Promise<Coordinator> {
+  protected async coordinator(): Promise<Coordinator> {
     return this.#coordinator;
   }
 
