@@ -94,6 +94,29 @@ t('on the main thread, a message that arrives during a job is served before any 
   assert.is(seen.join(' '), Array(16).fill('job request').join(' '));
 });
 
+t(
+  'jobs that wait for their turn on the main thread do not begin after a pause, and all run once afterwards',
+  async () => {
+    const begun: string[] = [];
+    const run = (_: unknown, { key }: { readonly key: string }): void => {
+      begun.push(key);
+      blockFor(50);
+    };
+    const job = defineJob({ name: 'resize', run });
+    const running = await startWith(job);
+    const jobs = runsOf(running, job);
+    await Promise.all(keysOf(30).map((key) => jobs.start(null, { key })));
+    await eventually(() => begun.length > 0);
+    await jobs.pause();
+    const atPause = begun.length;
+    await eventually(() => running.pipelines.status().pipelines[0]?.tasks?.running === 0);
+    assert.is(begun.length, atPause);
+    await jobs.resume();
+    await Promise.all(keysOf(30).map((key) => jobs.result(key)));
+    assert.equal(begun.toSorted(), keysOf(30).sort());
+  },
+);
+
 t('jobs that block the main thread for 3 seconds together are named in a warning, with the remedy', async () => {
   const job = defineJob({ name: 'resize', run: () => blockFor(1600) });
   const jobs = runsOf(await startWith(job), job);

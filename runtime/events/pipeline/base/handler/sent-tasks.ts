@@ -120,6 +120,18 @@ export class SentTasks {
     }
   }
 
+  /** Takes back the calls that no thread has started, for good. Aborted ones end as usual. @returns the ids of the others */
+  withdraw(): readonly number[] {
+    for (const sent of new Set([...this.#calls.values()].flatMap(({ place }) => place?.sent ?? []))) this.recall(sent);
+    const calls = [...this.#recalled].filter(({ isAborted }) => !isAborted);
+    for (const call of calls) {
+      this.#recalled.delete(call);
+      this.#calls.delete(call.message.callId);
+    }
+    this.sendRecalled();
+    return calls.map(({ message }) => message.callId);
+  }
+
   /** They go before new calls. */
   sendRecalled(): void {
     for (const call of this.#recalled) {

@@ -387,8 +387,12 @@ export class TaskAttempts {
     return this.#detachedCount - before;
   }
 
-  /** Gives back the slots of attempts that have not reached their threads. */
+  /** Gives back the slots of attempts that their threads have not started. */
   recall(): void {
+    for (const callId of this.#options.sent.withdraw()) {
+      const attempt = this.#byCall.get(callId);
+      if (attempt !== undefined) attempt.isRunning = false;
+    }
     for (const attempt of [...this.#byRef.values()]) if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
   }
 
@@ -446,7 +450,7 @@ export class TaskAttempts {
   #tellOwner(attempt: Attempt, ended: CallEnd): void {
     const { intake, detached, blocks, seams } = this.#options;
     const { task, abortedBy, isDetached, startedElapsedMs } = attempt;
-    if (!intake.store.isShared || !attempt.isRunning) return;
+    if (!intake.store.isShared || !(attempt.isRunning || isDetached)) return;
     const blockedMs = blocks?.longBlockMs(seams.clock.elapsedMs() - startedElapsedMs) ?? null;
     if (!isDetached && blockedMs === null) return;
     if (abortedBy === null) detached.end(attempt, ended);
