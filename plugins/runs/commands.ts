@@ -41,8 +41,8 @@ export function isCommand({ type }: CloudEvent): boolean {
 
 /**
  * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
- * The request that follows it has that name in `unless`, so it acts only if the worker does not know the name, as during a rename.
- * That request needs a worker, so a process that can publish without one adds the former name to `to`.
+ * A process that knows the pipeline's former name adds that. With a worker of an earlier release, and from a handle of one, a request
+ * follows the cancel. It has the name in `unless`, so it acts only if the worker does not know the name, as during a rename.
  */
 export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
   const { to, unless } = propertiesOf(event.data);

@@ -96,14 +96,15 @@ export class RunQueries {
 
   async run(key: string): Promise<WorkflowRun | undefined> {
     return await this.#either(
-      async (runtime) => (await runtime.peek(this.pipeline, key, { type: 'run' })) as WorkflowRun | undefined,
+      async (runtime) =>
+        (await runtime.peek(this.pipeline, storedKey(key), { type: 'run' })) as WorkflowRun | undefined,
       async () => started(await this.runtime.stateOf<WorkflowRun>(this.pipeline, key)),
     );
   }
 
   run$(key: string): Observable<WorkflowRun | undefined> {
     const states = this.runtime.stateOf$<WorkflowRun>(this.pipeline, key);
-    const runs = this.#peeking?.peek$(this.pipeline, key, { type: 'run' }) as typeof states | undefined;
+    const runs = this.#peeking?.peek$(this.pipeline, storedKey(key), { type: 'run' }) as typeof states | undefined;
     // Reuses the source's class, so that workflow threads need not load RxJS.
     return new (states.constructor as typeof Observable)((subscriber) => {
       const follow = (source: typeof states): void =>
@@ -148,7 +149,12 @@ export class RunQueries {
   ): Promise<Waited<AwaitedOutcome | undefined>> {
     return await this.#either(
       async (runtime) =>
-        (await runtime.peekUntil(this.pipeline, key, { type: 'result', wanted }, options)) as Waited<AwaitedOutcome>,
+        (await runtime.peekUntil(
+          this.pipeline,
+          storedKey(key),
+          { type: 'result', wanted },
+          options,
+        )) as Waited<AwaitedOutcome>,
       () => this.#requestOutcome(key, wanted?.run, options),
     );
   }
@@ -156,7 +162,8 @@ export class RunQueries {
   /** Lets the worker notice a cancel that is stored, and waits for it unless it is behind a backlog. */
   async afterCancel(key: string, data: object, signal?: AbortSignal): Promise<void> {
     await this.#either<unknown>(
-      (runtime) => runtime.peekUntil(this.pipeline, key, { type: 'cancel' }, { waitMs: WORKER_WAIT_MS, signal }),
+      (runtime) =>
+        runtime.peekUntil(this.pipeline, storedKey(key), { type: 'cancel' }, { waitMs: WORKER_WAIT_MS, signal }),
       () => this.request(key, COMMANDS.cancel, data, { timeoutMs: WORKER_WAIT_MS }),
     );
   }
@@ -217,6 +224,11 @@ export function eventOf(key: string, type: string, data: unknown): EventInit {
 export function checkKey(key: string): void {
   if (typeof key !== 'string' || key === '')
     throw new TypeError(`expected a run's key as a string, found ${JSON.stringify(key)}`);
+}
+
+/** A topic stores its keys as UTF-8, which replaces half of a surrogate pair. */
+function storedKey(key: string): string {
+  return typeof key === 'string' ? Buffer.from(key).toString() : key;
 }
 
 function started(run: WorkflowRun | undefined): WorkflowRun | undefined {

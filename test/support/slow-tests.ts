@@ -40,6 +40,8 @@ export const SLOW: readonly string[] = [
   'scenario/local-reads',
   'scenario/move-all',
   'scenario/operators',
+  'scenario/true-reads',
+  'unit/plugins/workflow/model-queue',
   'scenario/restore',
   'scenario/own-znodes',
   'scenario/propagator-contract',

@@ -13,12 +13,14 @@ import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
 import { ownString } from '../../../../../core/kit/own-string.ts';
-import type { Seams } from '../../../shared/seams.ts';
+import { type Seams, systemTimer } from '../../../shared/seams.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { UnhandledEvents } from './unhandled-events.ts';
 
 /** An event can vanish before it is read, so barred keys are checked again this often. */
 const SWEEP_MS = 1000;
+/** After this time, the log says why no task starts. */
+const SLOW_SCAN_MS = 3000;
 
 interface TaskBarsOptions {
   readonly intake: Intake;
@@ -94,10 +96,13 @@ export class TaskBars {
   }
 
   async #scanAll(): Promise<void> {
-    const { intake, onChange } = this.#options;
+    const { intake, seams, onChange } = this.#options;
+    const why = `no task starts until the unread events of topic ${intake.topic.name} are searched for cancels`;
+    const stopTimer = systemTimer(SLOW_SCAN_MS, () => seams.log.info(why));
     this.#loads = intake.loads;
     this.#loadScans += 1;
     for (const partition of intake.partitions) await this.#scan(partition);
+    stopTimer();
     this.#loadScans -= 1;
     onChange();
   }

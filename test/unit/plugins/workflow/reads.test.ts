@@ -1,0 +1,261 @@
+/** What the handle reads of jobs and workflows, also while their events are not handled. */
+
+import { NonRetryableError, type StandardSchema } from '../../../../core/hooks/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  type RunChange,
+  type RunPlugin,
+  type Runs,
+  type RunsRuntime,
+  runsOf,
+} from '../../../../plugins/workflow/index.ts';
+import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { collect } from '../../../support/collect.ts';
+import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
+
+const t = suite('plugins/workflow, reads');
+const MINUTE = 60_000;
+const WORK_MS = 10_000;
+const k = { key: 'k' };
+
+let topology: TestTopology;
+let calls: unknown[];
+let isDown: boolean;
+t.before.each(() => {
+  [calls, isDown] = [[], false];
+});
+t.after.each(() => topology.close());
+
+async function work(data: unknown, { signal, write }: { signal: AbortSignal; write(data: unknown): unknown }) {
+  calls.push(data);
+  await write(data);
+  await topology.clock.wait(WORK_MS, signal);
+  if (data === 'bad') throw Object.assign(new NonRetryableError('declined'), { code: 'CARD' });
+  if (isDown) throw new Error('down');
+  return data;
+}
+const settings = { name: 'w', concurrency: 1, retry: { attempts: 2, delayMs: 10 * MINUTE, maxDelayMs: 10 * MINUTE } };
+const job = defineJob({ ...settings, run: ({ data }, context) => work(data, context) });
+const flow = defineWorkflow({
+  ...settings,
+  version: 1,
+  restart: true,
+  async run({ data }, { step, waitFor }) {
+    if (data === 'ask') await waitFor('approved');
+    return await step('work', (context) => work(data, context), { abortOnCancel: true });
+  },
+});
+
+async function open(definition: RunPlugin, propagator = 'log'): Promise<Runs> {
+  topology = await testTopology({ propagator, handlers: [definition] });
+  return runsOf(topology, definition);
+}
+const failure = (promise: Promise<unknown>) => promise.then(() => 'no failure', String);
+const typesOf = (runs: Runs, options = {}) => {
+  const seen: string[] = [];
+  runs.stream('k', options).subscribe(({ type, data }) => seen.push(data === null ? type : `${type} ${data}`));
+  return seen;
+};
+
+for (const [kind, definition] of Object.entries({ job, workflow: flow })) {
+  for (const propagator of ['log', 'memory'])
+    t(`over ${propagator}, get, result and stream of a ${kind} reflect a start that is not read`, async () => {
+      const runs = await open(definition, propagator);
+      await runs.start('first', k);
+      await runs.result('k');
+      await topology.pause('w');
+      // The pull that was waiting takes this one.
+      await runs.start('other', { delayMs: 100 * MINUTE });
+      assert.is(await runs.result('k', { timeoutMs: -1 }), 'first');
+      await runs.start('second', k);
+      const [early, seen] = [await runs.get('k'), typesOf(runs)];
+      assert.equal(
+        [early?.status, early?.phase, early?.event?.data, early?.result],
+        ['running', 'waiting', 'second', undefined],
+      );
+      assert.match(await failure(runs.result('k', { timeoutMs: MINUTE })), /has not ended within 60000 ms$/);
+      await topology.resume('w');
+      assert.equal([await runs.result('k'), (await runs.get('k'))?.id], ['second', early?.id]);
+      await topology.advance(0);
+      assert.equal(seen, ['data second', 'end done', 'ended done']);
+    });
+
+  t(`reads of a ${kind} write nothing`, async () => {
+    const runs = await open(definition);
+    await runs.start('one', k);
+    await runs.result('k');
+    const written = () => ['w', 'w.state'].map((topic) => topology.events(topic).length);
+    const before = written();
+    runs.get$('k').subscribe();
+    typesOf(runs);
+    await Promise.all([runs.get('k'), runs.result('k'), collect(runs.list()), runs.counts({ by: 'phase' })]);
+    await topology.advance(MINUTE);
+    assert.equal(written(), before);
+  });
+
+  t(`a ${kind} that is cancelled behind a backlog never begins, also after a restart`, async () => {
+    const runs = await open(definition);
+    await runs.pause();
+    await runs.start('unwanted', k);
+    await topology.pause('w');
+    const delayed = { type: 'start', workflowdelayms: String(100 * MINUTE) };
+    await topology.publish(
+      'w',
+      Array.from({ length: 20 }, (_, n) => ({ ...delayed, partitionkey: `bulk/${n}` })),
+    );
+    await runs.cancel('k');
+    const { status, undoing } = (await runs.get('k')) ?? {};
+    assert.is(undoing ?? status, 'cancelled');
+    await topology.close();
+    topology = await testTopology({ handlers: [definition], znodes: topology.znodes, clock: topology.clock, seed: 2 });
+    await topology.resume('w');
+    const again = runsOf(topology, definition);
+    assert.equal([calls, (await again.get('k'))?.status], [[], 'cancelled']);
+    await again.start('wanted', k);
+    assert.is(await again.result('k'), 'wanted');
+  });
+
+  t(`get$ follows the phases of a ${kind}, and changes$ has each failed attempt and each end`, async () => {
+    const runs = await open(definition);
+    const [phases, changes]: [unknown[], RunChange[]] = [[], []];
+    await runs.start('earlier');
+    runs.get$('k').subscribe((run) => phases.at(-1) !== run?.phase && phases.push(run?.phase));
+    runs.changes$.subscribe((change) => change.key === 'k' && changes.push(change));
+    await runs.start('one', { ...k, delayMs: 1000 });
+    await topology.advance(1.5 * WORK_MS);
+    isDown = true;
+    await topology.advance(MINUTE);
+    isDown = false;
+    await runs.result('k');
+    await topology.advance(0);
+    assert.equal(phases, ['delayed', 'waiting', 'running', 'delayed', 'running', 'done']);
+    assert.equal(changes, [
+      { key: 'k', phase: 'delayed', attempt: 1, error: 'down' },
+      { key: 'k', phase: 'done', attempt: 2 },
+    ]);
+  });
+
+  t(`result rejects with the error of a failed ${kind} as its cause`, async () => {
+    const runs = await open(definition);
+    await runs.start('bad', k);
+    const error = await runs.result('k').catch((error: unknown) => error);
+    const { reason, cause } = unchecked<{ reason: string; cause: Error & { code: string } }>(error);
+    assert.equal([reason, cause.code, cause instanceof Error], ['failed', 'CARD', true]);
+    assert.match(cause.message, /declined/);
+  });
+
+  t(`a ${kind} that a later start has replaced still reaches its caller and changes$`, async () => {
+    const runs = await open(definition);
+    const changes: string[] = [];
+    runs.changes$.subscribe(({ phase }) => changes.push(phase));
+    await runs.start('first', k);
+    const { value } = await topology.peekUntil('w', 'k', { type: 'result' }, { waitMs: 0 });
+    await runs.cancel('k', { keepRunning: kind === 'job' });
+    await runs.start('second', k);
+    assert.is(await runs.result('k'), 'second');
+    // As a caller that has lost its connection.
+    const { wanted } = unchecked<{ wanted: unknown }>(value);
+    const { status } = unchecked<{ status: string }>(await topology.peek('w', 'k', { type: 'result', wanted }));
+    const first = kind === 'job' ? 'done' : 'cancelled';
+    assert.equal([status, changes], [first, [first, 'done']]);
+  });
+
+  t(`start of a ${kind} refuses data or a key that could never run`, async () => {
+    const runs = await open(definition);
+    assert.match(await failure(runs.start('x'.repeat(4_500_000))), /RangeError: start needs data of up to/);
+    assert.match(await failure(runs.start(1, { key: 'k'.repeat(65_537) })), /RangeError: start needs a key of up to/);
+    assert.equal(topology.events('w'), []);
+  });
+
+  t(`a ${kind} whose key is not valid Unicode has its result`, async () => {
+    const runs = await open(definition);
+    const { key } = await runs.start(1, { key: 'cut \ud83d' });
+    assert.equal([await runs.result(key), (await runs.get(key))?.phase], [1, 'done']);
+  });
+
+  for (const what of ['lacks peek', 'leads to an older worker'])
+    t(`the handle of a ${kind} works with a runtime that ${what}`, async () => {
+      await open(definition);
+      const unknown = () => Promise.reject(new Error('refused', { cause: { code: 'UNKNOWN_REQUEST' } }));
+      const peeks = what === 'lacks peek' ? undefined : unknown;
+      const get = (target: TestTopology, name: keyof TestTopology) =>
+        name.startsWith('peek') ? peeks : unchecked<() => void>(target[name]).bind(target);
+      const runs = runsOf(unchecked<RunsRuntime>(new Proxy(topology, { get })), definition);
+      await runs.start('one', k);
+      assert.equal([(await runs.get('k'))?.status, await runs.result('k')], ['running', 'one']);
+      await runs.start('two', k);
+      await runs.cancel('k');
+      assert.match(await failure(runs.result('k')), /is cancelled/);
+    });
+}
+
+t("a job's cancel that is not read ends its result and its stream at once", async () => {
+  const runs = await open(job);
+  await topology.pause('w');
+  await runs.start(1, k);
+  await runs.cancel('k');
+  const seen = typesOf(runs);
+  assert.match(await failure(runs.result('k', { timeoutMs: 0 })), /is cancelled/);
+  await topology.advance(0);
+  assert.equal(seen, ['ended cancelled']);
+});
+
+t('list, counts, cancel and retry take the phases of a workflow', async () => {
+  const runs = await open(flow);
+  isDown = true;
+  await runs.start('held', { key: 'held' });
+  await topology.advance(30 * MINUTE);
+  isDown = false;
+  await runs.start('ask', { key: 'suspended' });
+  await runs.start(1, { key: 'delayed', delayMs: 100 * MINUTE });
+  for (const key of ['running', 'waiting']) await runs.start(key, { key });
+  const phases = ['waiting', 'delayed', 'running', 'suspended', 'held'] as const;
+  const ones = Object.fromEntries(phases.map((phase) => [phase, 1]));
+  assert.equal(await runs.counts({ by: 'phase' }), { ...ones, done: 0, failed: 0, cancelled: 0 });
+  for (const phase of phases)
+    assert.equal(
+      (await collect(runs.list({ phase }))).map(({ key, run }) => [key, run.phase]),
+      [[phase, phase]],
+    );
+  for (const phase of ['waiting', 'suspended'] as const) assert.is(await runs.cancel({ phase }), 1);
+  assert.is(await runs.retry({ phase: 'held' }), 1);
+  await topology.advance(10 * MINUTE);
+  const ends = await Promise.all(phases.map(async (key) => (await runs.get(key))?.phase));
+  assert.equal(ends, ['cancelled', 'delayed', 'done', 'cancelled', 'done']);
+  assert.match(await failure(runs.cancel(unchecked({ phase: 'paused' }))), /has no phase paused/);
+});
+
+t('with holds, a stream says when its run is held and resumes, also to a reader that was away', async () => {
+  const runs = await open(flow);
+  const changes: string[] = [];
+  runs.changes$.subscribe(({ phase, attempt }) => changes.push(`${phase} ${attempt}`));
+  isDown = true;
+  await runs.start(1, k);
+  const [plain, seen] = [typesOf(runs), typesOf(runs, { holds: true })];
+  let id = '';
+  const first = runs.stream('k', { holds: true }).subscribe((chunk) => (id = chunk.id));
+  await topology.advance(30 * MINUTE);
+  first.unsubscribe();
+  isDown = false;
+  await runs.retry('k');
+  const request = new Request('http://localhost/', { headers: { 'last-event-id': id } });
+  const text = runs.streamResponse('k', request, { holds: true }).text();
+  await topology.advance(0);
+  await topology.advance(2 * MINUTE);
+  const holdsIn = (types: readonly string[]) => types.filter((type) => /^(held|resumed|ended)/.test(type));
+  assert.equal([holdsIn(plain), holdsIn(seen)], [['ended done'], ['held', 'resumed', 'ended done']]);
+  assert.equal((await text).match(/(?<="type":")(held|resumed|ended)/g), ['resumed', 'ended']);
+  assert.equal(changes, ['delayed 1', 'held 2', 'done 1']);
+});
+
+t('result says why a start was refused, also for a workflow without a version', async () => {
+  const input = { '~standard': { version: 1, vendor: 'test', validate: () => ({ issues: [{ message: 'too bad' }] }) } };
+  await open(defineWorkflow({ name: 'w', input: unchecked<StandardSchema>(input), run: async () => 1 }));
+  const runs = runsOf(topology, flow);
+  await runs.start(1, k);
+  assert.match(await failure(runs.result('k')), /dead letters: .*too bad/);
+});
+
+t.run();
