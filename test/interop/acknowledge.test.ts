@@ -6,7 +6,7 @@
  *     KILLS=20 node dist/test/interop/acknowledge.test.js
  */
 
-import { rmSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -69,6 +69,7 @@ async function loseMachines(acknowledge: boolean): Promise<readonly string[]> {
     assert.not.match(one.stderr, 'Error', one.stderr);
     started.push(...linesOf(one, 'started'));
   }
+  writeFileSync(join(directory.path, 'keys'), started.map(({ key }) => key).join('\n'));
   const audit = startOnEmptyDisk('audit', acknowledge);
   assert.is(await audit.ended, 0, audit.stderr);
   const done = new Set(linesOf(audit, 'done').map(({ key }) => key));

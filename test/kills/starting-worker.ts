@@ -1,9 +1,9 @@
 /**
- * A worker that starts jobs under load until it is killed, and prints each acknowledged key with its latency. With `audit`, it prints the
- * key of each finished job, and the latencies of a lone caller. See interop/acknowledge.
+ * A worker that starts jobs under load until it is killed, and prints each acknowledged key with its latency. With `audit`, it prints each
+ * key of the file `keys` whose job finishes, and the latencies of a lone caller. See interop/acknowledge.
  */
 
-import { writeSync } from 'node:fs';
+import { readFileSync, writeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineApp } from 'threadkeeper';
 import { defineJob, runsOf } from 'threadkeeper/workflow';
@@ -29,9 +29,11 @@ async function keepStarting(caller: number): Promise<never> {
 }
 
 async function audit(): Promise<void> {
-  await app.catchUp('mail');
-  while ((await mails.counts()).running > 0) await pause(100);
-  for await (const { key } of mails.list({ status: 'done' })) console.log(`done ${key}`);
+  for (const key of readFileSync('keys', 'utf8').split('\n')) {
+    if ((await mails.get(key)) === undefined) continue;
+    await mails.result(key);
+    console.log(`done ${key}`);
+  }
   for (let count = 0; count < 9; count++) await pause(250).then(() => start('alone', `alone-${count}`));
   await app.stop();
 }

@@ -3,6 +3,7 @@
  * 2 s of processor time, or another test that takes over 5 s, unless it is the only one for a main feature.
  */
 export const SLOW: readonly string[] = [
+  'scenario/acknowledge',
   'scenario/all-processes',
   'scenario/app-deploys',
   'scenario/app-machines',

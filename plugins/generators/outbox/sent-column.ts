@@ -15,8 +15,7 @@ interface Kind {
   readonly mark: (nowMs: number, sample: number) => string;
 }
 
-/** Every database casts a literal in quotes to a boolean or a number. */
-const isNullOrZero = (column: string): string => `(${column} IS NULL OR ${column} = '0')`;
+const isNullOrZero = (column: string): string => `(${column} IS NULL OR ${column} = 0)`;
 const TIME: Kind = {
   pattern: /^\d{4}-\d\d-\d\d/,
   unsent: (column) => `${column} IS NULL`,
@@ -24,7 +23,8 @@ const TIME: Kind = {
 };
 const KINDS: readonly Kind[] = [
   TIME,
-  { pattern: /^(true|false|0|1)$/, unsent: isNullOrZero, mark: () => "'1'" },
+  { pattern: /^(true|false)$/, unsent: (column) => `${column} IS NOT TRUE`, mark: () => 'TRUE' },
+  { pattern: /^[01]$/, unsent: isNullOrZero, mark: () => '1' },
   {
     pattern: /^\d{9,13}$/,
     unsent: isNullOrZero,

@@ -3,8 +3,8 @@
  *
  *     no data                     waits for the backup and its lease, and restores the newest moment
  *     data, and the lease is its  nothing: a takeover, or a restart after a crash, makes no request
- *     other data                  refuses a directory that is older than the backup. If the backup does not respond, it starts, and
- *                                 the writer checks later
+ *     other data                  refuses a directory that is older than the backup, and waits for another's lease. If the backup does
+ *                                 not respond at first, it starts, and the writer checks later
  */
 
 import fs from 'node:fs';
