@@ -73,8 +73,11 @@ export interface JobOptions<Topic extends TopicRef = string, Options = undefined
   extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs' | 'run'> {
   /** How long an ended job is kept, or that time for each outcome. A cancelled job counts as `done`. Default: a week. */
   readonly keepMs?: number | { readonly done?: number | undefined; readonly failed?: number | undefined };
-  /** Ordinary code, which runs at least once, and returns JSON. Its context's `get` reads live configuration. */
-  run(
+  /**
+   * Ordinary code, which runs at least once, and returns JSON. Its context's `get` reads live configuration. A process that only adds
+   * jobs can leave it out.
+   */
+  run?(
     event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
     context: WithGet<JobContext<NoInfer<Options>>>,
   ): Result | PromiseLike<Result>;
@@ -96,7 +99,9 @@ export function defineJob<
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
 >(definition: JobOptions<Topic, Options, Input, Result>): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
-  const fault = faultInSettings(definition) ?? faultIn(definition) ?? faultInSchedule(definition.schedule);
+  // `run` may be left out, but `run: undefined` is a failed import.
+  const fault =
+    faultInSettings({ run() {}, ...definition }) ?? faultIn(definition) ?? faultInSchedule(definition.schedule);
   if (fault !== null) throw new TypeError(`job ${name} ${fault}`);
   const rules: Rules = {
     name,
@@ -111,7 +116,7 @@ export function defineJob<
   const withOptions = (options: Options): JobDefinition => ({
     ...rules,
     ...schemasOf(definition),
-    run: (event, context) => definition.run(event as never, { ...context, options }),
+    run: (event, context) => definition.run?.(event as never, { ...context, options }),
     onFailure: (error, event, call) => definition.onFailure?.(error, event as never, call),
   });
   const handler = {
@@ -121,7 +126,10 @@ export function defineJob<
     keepHandledMs: WEEK_MS,
     schedules: cronOptionsOf(definition.schedule, startOn),
     view: { ...viewOf(rules), ...readsOf(readerOf(rules)) },
-    create: (options: Options, context: HandlerContext) => new JobHandler(withOptions(options), context),
+    create: (options: Options, context: HandlerContext) => {
+      if (definition.run === undefined) throw new TypeError(`job ${name} needs a function run`);
+      return new JobHandler(withOptions(options), context);
+    },
   };
   const known = [...COMMON_OPTIONS, 'timeoutMs', 'ifOpen', 'schedule'];
   return warnOfUnknownOptions(runPluginOf(definition, handler, true), definition, known);

@@ -61,6 +61,8 @@ export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
   readonly runs?: {
     readonly input: StandardSchema | undefined;
     readonly isJob: true | undefined;
+    /** @internal False for a job that this process can only add. */
+    readonly hasRun?: boolean;
     /** Only for the compiler. */
     readonly types?: { readonly data: Data; readonly result: Result };
   };
@@ -123,5 +125,9 @@ export function runPluginOf<Options>(
     failures: true,
     ...(options === undefined ? {} : { options }),
   });
-  return { ...handler, startOn, runs: { input: schemasOf(definition).input, isJob } };
+  return {
+    ...handler,
+    startOn,
+    runs: { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined },
+  };
 }

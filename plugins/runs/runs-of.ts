@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import type { Observable } from 'rxjs';
 import {
   defineTopic,
+  type EventInit,
   type StreamChunk,
   type StreamEnd,
   type StreamHold,
@@ -11,7 +12,7 @@ import {
 } from '../../core/hooks/index.ts';
 import { awaitResult, within } from './await-result.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
-import type { RunPlugin } from './definition.ts';
+import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
 import { faultInOptions } from './options.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
@@ -141,10 +142,21 @@ export class Runs<Data = unknown, Result = unknown> {
       workflowifopen: ifOpen,
     };
     const attributes = Object.fromEntries(Object.entries(more).filter(([, value]) => value !== undefined));
-    const stored = this.#runtime.publish(this.#startTopic, { ...eventOf(key, type, data), ...attributes });
+    const stored = this.#store({ ...eventOf(key, type, data), ...attributes });
     if (options.key !== undefined) this.#noteStoring(key, stored);
     await stored;
     return { key };
+  }
+
+  async #store(start: EventInit): Promise<void> {
+    try {
+      await this.#runtime.publish(this.#startTopic, start);
+    } catch (error) {
+      if (propertiesOf(error).name !== 'RangeError') throw error;
+      // No worker knows it yet. These attributes ask the runtime to create its topic.
+      const awaited = { awaitedby: this.#pipeline, ...(this.#definition.runs?.isJob && { awaitedkeepms: WEEK_MS }) };
+      await this.#runtime.publish(this.#startTopic, { ...start, ...awaited });
+    }
   }
 
   #noteStoring(key: string, stored: Promise<void>): void {

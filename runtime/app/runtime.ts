@@ -8,6 +8,7 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { DeadLetter } from '../../core/events/contracts.ts';
+import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
 import { isReader } from '../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
@@ -383,14 +384,18 @@ export class Runtime extends CoordinatedOperations {
     const writing = writeEvents(topic, events);
     const written = writing instanceof Promise ? await writing : writing;
     if (this.#pipelines?.hasTopic(name) === true) return await this.#pipelines.publish(name, written);
+    const toLog = (): Promise<void> => this.#publishToLog(name, written);
+    await (this.#catalog?.publish(name, written, toLog) ?? toLog());
+    this.#warnOfJson(name, written);
+  }
+
+  async #publishToLog(name: string, events: readonly EventInit[]): Promise<void> {
     const eventLog = await this.eventLog();
-    await eventLog.publish(name, written).catch(async (error: unknown) => {
+    await eventLog.publish(name, events).catch(async (error: unknown) => {
       if (!(error instanceof RangeError) || !this.awaitsWorker || (await eventLog.findTopic(name)) !== null)
         throw error;
       throw new RangeError(`there is no topic ${name}, and no worker runs: start it, or declare the topic in "topics"`);
     });
-    this.#warnOfJson(name, written);
-    this.#catalog?.unread?.onPublished(name);
   }
 
   /**
@@ -1025,7 +1030,7 @@ export class Runtime extends CoordinatedOperations {
     await this.#registry?.close();
     const eventLog = hasBegun ? await this.#eventLog?.catch(() => null) : this.#openLog;
     eventLog?.endGroups();
-    await this.#externalTopics.endGroups();
+    await Promise.all([this.#externalTopics.endGroups(), this.#catalog?.close()]);
     await this.#pipelines?.close();
     // Only now: the others would take its partitions while their work still runs here.
     await this.#processes?.leave();

@@ -99,13 +99,16 @@ for (const seed of seedsToPlay(2)) {
 }
 
 t(`memory stays bounded behind ${BACKLOG} events, while one call hangs and others are slow or fail`, async () => {
-  const app = await joinRuntime({ config: configOf(), log });
+  let app = await joinRuntime({ config: configOf(), log });
   let release = (): void => {};
   try {
     for (let first = 0; first < BACKLOG; first += 1000) {
       const event = (_: unknown, at: number) => ({ type: 'order', data: `${first + at}`.padEnd(300) });
       await app.publish('orders', Array.from({ length: Math.min(1000, BACKLOG - first) }, event));
     }
+    // What the publishes have left in memory would hide a growth.
+    await app.stop();
+    app = await joinRuntime({ config: configOf(), log });
     const used = (): number => {
       collectGarbage();
       return process.memoryUsage().heapUsed + process.memoryUsage().arrayBuffers;
@@ -122,7 +125,7 @@ t(`memory stays bounded behind ${BACKLOG} events, while one call hangs and other
     };
     app.consume('orders', { group: 'report', concurrency: 10 }, work).pipe(retry(1)).subscribe();
     await eventually(() => done === BACKLOG - 1, { withinMs: Math.max(120_000, BACKLOG) });
-    if (process.env.EVENTS !== undefined) console.log(`memory grew by at most ${(most / 2 ** 20).toFixed(1)} MiB`);
+    if (process.env.EVENTS !== undefined) console.log(`memory grew from ${before} bytes by at most ${most}`);
     assert.ok(most < 16 << 20, `memory grew by ${most} bytes`);
   } finally {
     release();

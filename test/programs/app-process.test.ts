@@ -227,10 +227,10 @@ t('commands find the app from its folder, and a reload of the rc file keeps its 
   assert.is(JSON.parse(await command('status', '--json')).pipelines.pipelines[0].slots, 7);
 });
 
-t('a removed handler is refused until you run the command that the error names', async () => {
+t('with strict, a removed handler is refused until you run the command that the error names', async () => {
   writeFileSync(
     join(cwd, '.threadkeeperrc.json'),
-    '{ "pipelines": [{ "name": "kept", "handler": { "concurrency": 2 } }] }',
+    '{ "strict": true, "pipelines": [{ "name": "kept", "handler": { "concurrency": 2 } }] }',
   );
   const program = (names: readonly string[]) =>
     run(`const app = defineApp({ handlers: ${JSON.stringify(names)}.map((name) => counter(name)) });

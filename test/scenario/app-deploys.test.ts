@@ -77,7 +77,7 @@ t('each version keeps its own settings, without an error, through a new handler 
     lines.filter((line) => line.startsWith('error')),
     [],
   );
-  assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^1 .*is in use.*"strict": false/);
+  assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^1 .*is in use by other processes/);
 
   await next.app.stop();
   const leftBehind = () => Promise.all([back, second].map(async ({ app }) => (await app.status()).leftBehind?.length));
@@ -85,9 +85,9 @@ t('each version keeps its own settings, without an error, through a new handler 
   assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^0 /);
   assert.equal(await leftBehind(), [undefined, undefined]);
 
-  // The newer image returns, and its handler is protected again.
+  // The newer image returns, and `strict` protects its handler again.
   await sendMail(image(3, ['orders', 'mail']).app);
-  assert.match(await image(4, ['orders']).app.start().then(String, String), /events forget mail/);
+  assert.match(await image(4, ['orders'], { strict: true }).app.start().then(String, String), /events forget mail/);
 });
 
 t('what you apply holds for processes of the same image that start later', async () => {
@@ -98,7 +98,7 @@ t('what you apply holds for processes of the same image that start later', async
 });
 
 t("commands take the app's file, also in a container where it has never started", async () => {
-  const [old, next, fresh] = [image(2, ['orders', 'mail']), image(2, ['orders']), image(2, [])];
+  const [old, next, fresh] = [image(2, ['orders', 'mail']), image(2, ['orders'], { strict: true }), image(2, [])];
   await sendMail(old.app);
   assert.match(await old.command('config', 'lint'), /^0 (?!.*not-compared)/s);
   await old.app.stop();

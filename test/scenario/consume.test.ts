@@ -1,7 +1,7 @@
 /** `consume`, and the stop of `consumer`, in each role. The Kafka broker is another runtime's Kafka port. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { bufferCount, concatMap, firstValueFrom, retry, take, toArray } from 'rxjs';
+import { bufferCount, concatMap, firstValueFrom, retry, take, tap, toArray } from 'rxjs';
 import { defineApp, joinRuntime, type Runtime, start } from 'threadkeeper';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -140,7 +140,7 @@ for (const [role, prepare] of Object.entries(ROLES)) {
     let got = 0;
     const ended = consumer.deliveries$
       .pipe(
-        concatMap((delivery) => (++got > 0 ? [delivery] : [])),
+        tap(() => ++got),
         bufferCount(100),
         concatMap((all) => all),
         concatMap(({ ack }) => nextTurn().then(ack)),

@@ -228,7 +228,7 @@ t('a failed start or reload says why, and a later call or evaluation recovers', 
   const broken = defineHandler({ name: 'visits', state: true, create: () => Promise.reject(new Error('no database')) });
   await assert.rejects(define({ handlers: [broken] }).request('visits', VISIT), /no database/);
   assert.match(lines.join('\n'), /cannot take the new handlers: .*no database/);
-  await assert.rejects(define({ handlers: [] }).start(), /forget/);
+  await assert.rejects(define({ handlers: [named('views')] }).start(), /"formerly": "visits"/);
   await assert.rejects(define({ handlers: [visits('a'), visits('b')] }).start(), /unique name/);
   assert.is(await define({ handlers: [visits('two')] }).request('visits', VISIT), 'two 2');
   assert.throws(() => define({ handlers: [propertiesOf({}).missing as string] }), /handlers\[0\].*undefined/);

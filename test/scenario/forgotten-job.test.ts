@@ -54,7 +54,8 @@ t('the log and the status report its starts, also after a restart, until its top
   assert.is((await app.status()).leftBehind?.length, 1);
   await (await app.eventLog()).deleteTopic('old');
   await eventually(async () => (await app.status()).leftBehind === undefined);
-  await assert.rejects(runsOf(app, old).start(), /old/);
+  await runsOf(app, old).start();
+  await eventually(async () => /work waits for old, .*: 1 unhandled event/.test(formatStatus(await app.status())));
 });
 
 t('a topic that a consumer group reads is not reported', async () => {

@@ -19,6 +19,7 @@ export const SLOW: readonly string[] = [
   'scenario/continuous-backup',
   'scenario/coordination',
   'scenario/data-recipes',
+  'scenario/deploy-order',
   'scenario/differential',
   'scenario/entries-and-labels',
   'scenario/erase',

@@ -2,6 +2,7 @@
  * Compares a configuration with what is stored, and says what it would repeat or leave behind, each with its fix.
  *
  * In: the changes of the catalog, with the leftovers counted. Out: mismatches, which are warnings, or refusals under `strict`.
+ * An app that has not set `strict` may also lack a pipeline, unless that looks like a rename.
  */
 
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';
@@ -28,18 +29,59 @@ export interface Mismatch {
   /** What is wrong. */
   readonly problem: string;
   readonly fix: string;
+  /**
+   * @internal Set if the pipeline is missing. It lists the new pipelines that may be this one under another name: those of the change
+   * that removes it, if it has open work or state.
+   */
+  readonly successors?: readonly string[];
 }
 
 const NO_STORE = { keys: 0, timers: 0, waiting: 0 } as const;
 export const NOTHING_LEFT: Leftovers = { hasRead: false, partitions: null, unhandled: 0, ...NO_STORE, deadLetters: 0 };
 
-export function mismatchesOf(changes: readonly CatalogChange[]): readonly Mismatch[] {
+/** The pipelines that have never run here, under any name. */
+export function newPipelinesIn(changes: readonly CatalogChange[]): readonly string[] {
+  return changes.flatMap(({ before, wanted }) => (before === null && wanted?.isReader === true ? wanted.name : []));
+}
+
+/** @param unfinished  the names of the pipelines that this change removes, and that have open work or state */
+export function mismatchesOf(
+  changes: readonly CatalogChange[],
+  unfinished: readonly string[] = [],
+): readonly Mismatch[] {
   const missing = changes.flatMap(({ after, wanted }) => (wanted === null ? after : []));
-  return changes.flatMap((change) => [...renamed(change, missing), ...splitState(change), ...leftBehind(change)]);
+  return changes.flatMap((change) => {
+    const successors = unfinished.includes(change.after.name) ? newPipelinesIn(changes) : [];
+    const left = leftBehind(change).map((one) => (change.wanted === null ? { ...one, successors } : one));
+    return [...renamed(change, missing), ...splitState(change), ...left];
+  });
 }
 
 export function textOfMismatch({ problem, fix }: Mismatch): string {
   return `${problem}. ${fix}`;
+}
+
+interface Strictness {
+  readonly strict: boolean;
+  readonly mayLackPipelines?: true;
+}
+
+/** Splits mismatches into those that stop a start or a reload, and those that only warn. */
+export function judge(mismatches: readonly Mismatch[], { strict, mayLackPipelines }: Strictness) {
+  const isRefused = ({ successors }: Mismatch): boolean => strict && !(mayLackPipelines && successors?.length === 0);
+  const refused = mismatches.filter(isRefused).map((one) => (mayLackPipelines ? asRename(one) : one));
+  return { refused, warned: mismatches.filter((one) => !isRefused(one)) };
+}
+
+function asRename(mismatch: Mismatch): Mismatch {
+  const { pipeline, problem, successors } = mismatch;
+  if (successors === undefined) return mismatch;
+  const entry = `{ "name": "${successors[0]}", "formerly": "${pipeline}" }`;
+  return {
+    ...mismatch,
+    problem: `${problem}, while the same change adds ${successors.join(', ')}`,
+    fix: `If you renamed it, add an entry such as ${entry} to "pipelines". Otherwise deploy the removal and the addition one after the other, or deploy once with "strict": false`,
+  };
 }
 
 export function refusalOf(mismatch: Mismatch): NameProblem {

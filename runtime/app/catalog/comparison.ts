@@ -16,7 +16,7 @@ import {
   type WantedPipeline,
 } from '../../../core/events/plan/catalog.ts';
 import { fieldOf, isReader, topicsOf } from '../../../core/events/plan/config-shape.ts';
-import { type Mismatch, mismatchesOf, movedRemoved } from '../../../core/events/plan/mismatches.ts';
+import { type Mismatch, mismatchesOf, movedRemoved, newPipelinesIn } from '../../../core/events/plan/mismatches.ts';
 import { type Field, flag, number, object, optional, text } from '../../../core/kit/fields.ts';
 import { readMoves } from '../../events/move/stored-moves.ts';
 import { type Config, plainName } from '../../events/pipeline/base/config/pipeline-config.ts';
@@ -38,6 +38,8 @@ export const WANTED_PIPELINE: Field<WantedPipeline> = object({
 export interface Inspector {
   /** Null if the place cannot be read. */
   leftovers(entry: CatalogEntry, place: Place): Promise<Leftovers | null>;
+  /** Whether it has open work or a handler's state there. Null if the place cannot be read. */
+  isUnfinished(entry: CatalogEntry, place: Place): Promise<boolean | null>;
   /** Null if the topic does not exist, or cannot be read. */
   partitionsOf(place: TopicPlace): Promise<number | null>;
 }
@@ -103,5 +105,16 @@ export async function compareWithStored(
     const known = pipeline === null || partitions === null ? pipeline : { ...pipeline, partitions };
     changes.push({ before, after: { ...after, earlier }, wanted: known });
   }
-  return { catalog, changes, problems, mismatches: mismatchesOf(changes) };
+  return { catalog, changes, problems, mismatches: mismatchesOf(changes, await unfinishedIn(changes, inspector)) };
+}
+
+/** It reads whole state topics, so it asks only if a removal could be a rename. */
+async function unfinishedIn(changes: readonly CatalogChange[], inspector: Inspector): Promise<readonly string[]> {
+  if (newPipelinesIn(changes).length === 0) return [];
+  const names: string[] = [];
+  for (const { before, after, wanted } of changes) {
+    if (wanted !== null || before?.place == null) continue;
+    if ((await inspector.isUnfinished(after, before.place)) !== false) names.push(after.name);
+  }
+  return names;
 }

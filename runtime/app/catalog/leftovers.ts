@@ -13,6 +13,7 @@ import {
   type TopicPlace,
 } from '../../../core/events/plan/catalog.ts';
 import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../core/events/plan/mismatches.ts';
+import { type OpenWork, OpenWorkTally } from '../../../core/events/plan/open-work.ts';
 import { deadLetterIn } from '../../../core/events/results/dead-letter.ts';
 import { deadLetterTopicOf, OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
@@ -42,6 +43,20 @@ export async function countStore(scan: AsyncIterable<readonly CloudEvent[]>): Pr
     for (const event of events) tally.add(event);
     if (tally.hasEnough) break;
   }
+  return tally.counts;
+}
+
+/** @returns null if the topic does not exist  @throws Error if it cannot be read */
+export function countUnhandled(topics: StoredTopics, storedName: string, place: Place): Promise<number | null> {
+  return topics.use(place, async (topic) => (await countUnsettled(topics.znodes, topic, storedName)).count);
+}
+
+/** The open work in a pipeline's state topic. @throws Error if it cannot be read */
+export async function countStoredWork(topics: StoredTopics, storedName: string, place: Place): Promise<OpenWork> {
+  const tally = new OpenWorkTally();
+  await topics.use({ ...place, topic: stateTopicOf(storedName) }, async (topic) => {
+    for await (const events of topic.scan()) for (const event of events) tally.add(event);
+  });
   return tally.counts;
 }
 

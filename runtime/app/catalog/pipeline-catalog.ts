@@ -6,6 +6,7 @@
  * Only `record` and `forget` write. A crash before `record` has changed nothing, and after it the old configuration is a rename back.
  */
 
+import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import {
   type CatalogChange,
   type CatalogEntry,
@@ -17,12 +18,14 @@ import {
 import { handlerPipelineOf, isReader, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import {
   inUseRemoved,
+  judge,
   listOf,
   type Mismatch,
   refusalOf,
   sharedGroup,
   textOfMismatch,
 } from '../../../core/events/plan/mismatches.ts';
+import { hasWork } from '../../../core/events/plan/open-work.ts';
 import { FORGOTTEN_PATH, type ForgottenReplier, withForgotten } from '../../../core/events/task-requests/forgotten.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { changeMoves } from '../../events/move/stored-moves.ts';
@@ -42,12 +45,14 @@ import { storeDirectoryOf } from '../data-directories.ts';
 import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
 import { PROCESSES_PATH, parseFacts } from '../processes/process-facts.ts';
+import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 import { UnreadOnKafka } from './unread-on-kafka.ts';
 import { UnreadTopics } from './unread-topics.ts';
+import { WaitingWork } from './waiting-work.ts';
 
 /** How long a start or a reload waits for Kafka to say what one pipeline has left. */
 const KAFKA_MS = 30_000;
@@ -77,10 +82,12 @@ export class PipelineCatalog implements CatalogAccess {
   /** What the running configuration leaves behind. */
   leftBehind: readonly Mismatch[] = [];
   /** Null without an event log. */
-  readonly unread: UnreadTopics | null;
+  readonly #unread: UnreadTopics | null;
   readonly #options: CatalogOptions & { readonly seams: Seams };
   readonly #znodes: EventZnodes;
   readonly #unreadOnKafka: UnreadOnKafka;
+  readonly #awaited: AwaitedTopics;
+  readonly #waiting: WaitingWork;
   #config: Config;
 
   constructor(options: CatalogOptions) {
@@ -90,17 +97,35 @@ export class PipelineCatalog implements CatalogAccess {
     this.#znodes = new EventZnodes(options.znodes, seams, options.signal);
     const { eventLog, signal } = options;
     const isConfigured = (topic: string): boolean => topicsOf(this.#config).has(topic);
-    this.unread =
+    this.#unread =
       eventLog &&
       new UnreadTopics({ znodes: this.#znodes, eventLog, isConfigured, warn: (text) => seams.log.warn(text) });
     const usesKafka = (): boolean => stepsOnKafka(this.#config).length > 0;
     const topics = () => this.#topics(this.#config, signal);
     this.#unreadOnKafka = new UnreadOnKafka({ znodes: this.#znodes, usesKafka, topics, isConfigured, seams, signal });
+    const common = { znodes: this.#znodes, topics, seams, signal };
+    this.#awaited = new AwaitedTopics({ ...common, eventLog, propagator: () => this.#config.propagator });
+    this.#waiting = new WaitingWork({ ...common, awaited: this.#awaited, isApp: options.isApp });
   }
 
-  /** For the status: `leftBehind`, and the topics of forgotten pipelines that still get events. */
+  /** For the status: `leftBehind`, the work that waits for absent pipelines, and the topics of forgotten ones that still get events. */
   async findings(): Promise<readonly Mismatch[]> {
-    return [...this.leftBehind, ...((await this.unread?.findings()) ?? []), ...this.#unreadOnKafka.findings()];
+    const [waiting, unread = []] = await Promise.all([this.#waiting.findings(), this.#unread?.findings()]);
+    // One line for each pipeline, with the newer count.
+    const others = this.leftBehind.filter(({ pipeline }) => !waiting.some((one) => one.pipeline === pipeline));
+    return [...others, ...waiting, ...unread, ...this.#unreadOnKafka.findings()];
+  }
+
+  /** Publishes to a topic that the configuration does not have. @param toLog  publishes to a topic that exists in the event log */
+  async publish(topic: string, events: readonly EventInit[], toLog: () => Promise<void>): Promise<void> {
+    const isAwaited = await this.#awaited.publish(topic, events);
+    if (!isAwaited) await toLog();
+    this.#unread?.onPublished(topic);
+    this.#waiting.onPublished(topic, { isAwaited });
+  }
+
+  close(): Promise<void> {
+    return this.#awaited.close();
   }
 
   async withStoredNames(config: Config, origin: string): Promise<Config> {
@@ -126,21 +151,24 @@ export class PipelineCatalog implements CatalogAccess {
       this.#report(compared.mismatches);
       await this.#watchUnread();
     };
-    const [refused, warned] = config.strict && !isEarlier ? [mismatches, []] : [[], mismatches];
+    const { refused, warned } = judge(mismatches, isEarlier ? { strict: false } : config);
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), record };
   }
 
   /** A warning is no reason to fail a start. */
   async #watchUnread(): Promise<void> {
     this.#unreadOnKafka.watch();
-    await this.unread
+    this.#waiting.look();
+    await this.#unread
       ?.load()
       .catch((error) => this.#options.seams.log.warn(`cannot read ${FORGOTTEN_PATH}: ${messageOf(error)}`));
   }
 
   #report(mismatches: readonly Mismatch[]): void {
     const known = new Set(this.leftBehind.map(textOfMismatch));
-    this.leftBehind = mismatches.filter(({ code }) => code === 'left-behind');
+    this.leftBehind = mismatches
+      .filter(({ code }) => code === 'left-behind')
+      .map(({ successors: _, ...shown }) => shown);
     for (const text of mismatches.map(textOfMismatch)) if (!known.has(text)) this.#options.seams.log.warn(text);
   }
 
@@ -173,6 +201,12 @@ export class PipelineCatalog implements CatalogAccess {
     return {
       leftovers: (entry, place) =>
         read(place.propagator, async (topics) => (await import('./leftovers.ts')).countLeftovers(topics, entry, place)),
+      isUnfinished: ({ storedName }, place) =>
+        read(place.propagator, async (topics) => {
+          const { countStoredWork, countUnhandled } = await import('./leftovers.ts');
+          const unhandled = (await countUnhandled(topics, storedName, place)) ?? 0;
+          return unhandled > 0 || hasWork(await countStoredWork(topics, storedName, place));
+        }),
       partitionsOf: (place) => read(place.propagator, (topics) => topics.use(place, async (topic) => topic.partitions)),
     };
   }
@@ -242,7 +276,9 @@ export class PipelineCatalog implements CatalogAccess {
     for (const { after, wanted } of chosen) {
       const { storedName: pipeline, topic: own, earlier } = after;
       if (wanted === null) {
-        const ends = earlier.map(({ topic, propagator }) => (propagator === 'log' && this.unread?.endsOf(topic)) || []);
+        const ends = earlier.map(
+          ({ topic, propagator }) => (propagator === 'log' && this.#unread?.endsOf(topic)) || [],
+        );
         const read = (await Promise.all(ends)).flat();
         const onKafka = earlier.filter(({ propagator }) => propagator === 'kafka');
         const ranges = await Promise.all(onKafka.map(({ topic }) => topics.rangeOnKafka(topic)));
@@ -314,7 +350,9 @@ export class PipelineCatalog implements CatalogAccess {
 
   /** Otherwise the refusals of the start and of `forget` would point at each other. */
   get #strictAdvice(): string {
-    return this.#config.strict ? '. To do that without a stop, deploy once with "strict": false' : '';
+    return this.#config.strict && !this.#config.mayLackPipelines
+      ? '. To do that without a stop, deploy once with "strict": false'
+      : '';
   }
 
   /** The entry goes last, so that an interrupted call can be repeated. */

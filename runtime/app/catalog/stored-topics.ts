@@ -1,5 +1,5 @@
 /**
- * Reads and deletes topics that no pipeline has open, in the event log and on Kafka. It joins no group and creates nothing.
+ * Reads and deletes topics that no pipeline has open, in the event log and on Kafka. It joins no group, and only `createOnKafka` creates one.
  *
  * Kafka is reached only with options from a configuration. The catalog has none, because a znode must not decide where a password goes.
  */
@@ -139,13 +139,31 @@ export class StoredTopics {
     }
   }
 
-  async #connect(step: StepConfig) {
+  /** Opens a topic for publishing, and creates it as a pipeline would. Close it when you are done. */
+  async createOnKafka(topic: string, step: StepConfig): Promise<Propagator> {
+    const { recipe, checked } = await this.#loadKafka(step);
+    return await recipe.create(checked, this.#contextOf(topic));
+  }
+
+  #contextOf(topic: string) {
+    const { znodes, directory, seams, signal } = this.#options;
+    const brokerGroups = async () => openBrokerGroups(znodes, seams, signal);
+    return { pipeline: '', topic, directory, ...seams, signal, checkpoint: null, brokerGroups };
+  }
+
+  async #loadKafka(step: StepConfig) {
     const { directory, seams } = this.#options;
     const loader = mainThreadLoader(directory, seams);
     await loader.loadStep(loader.hooks.propagator, 'kafka');
     const recipe = loader.hooks.propagator.recipeOf('kafka');
     invariant(recipe !== null, 'kafka is a built-in propagator', {});
     const checked = await checkOptions(recipe, step.options, { origin: 'configuration', key: 'propagator.options' });
+    return { recipe, checked };
+  }
+
+  async #connect(step: StepConfig) {
+    const { directory } = this.#options;
+    const { recipe, checked } = await this.#loadKafka(step);
     const options = {
       ...(checked as ConstructorParameters<typeof KafkaClients>[0] & { prefix: string | null }),
       create: false,
@@ -155,16 +173,14 @@ export class StoredTopics {
   }
 
   async #onKafka<Result>(topic: string, step: StepConfig, act: (topic: StoredTopic) => Promise<Result>) {
-    const { directory, seams, signal } = this.#options;
+    const { signal } = this.#options;
     const { recipe, options, prefix, admin } = await this.#connect(step);
     const name = prefix + topic;
     let propagator: Propagator | undefined;
     try {
       if (!(await admin.listTopics()).includes(name)) return null;
       const { id: cluster, topics } = await admin.metadata({ topics: [name] });
-      const brokerGroups = async () => openBrokerGroups(this.#options.znodes, seams, signal);
-      const context = { pipeline: '', topic, directory, ...seams, signal, checkpoint: null, brokerGroups };
-      propagator = await recipe.create(options, context);
+      propagator = await recipe.create(options, this.#contextOf(topic));
       const { external } = propagator;
       const scan = propagator.scan?.bind(propagator);
       const end = await external?.end();

@@ -27,6 +27,8 @@ import { fillVariables, type Placeholders } from './variables.ts';
 /** Changes the content of an rc file before it is checked. */
 export type Adjust = (content: unknown) => unknown;
 
+const STRICT_IN_APPS = { strict: true, mayLackPipelines: true } as const;
+
 export interface LoadOptions {
   /**
    * The file to read, or a list with each server's zoo.cfg. If omitted or empty, `THREADKEEPER_CONFIG` names the file,
@@ -107,6 +109,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   }
   const config = deepFreeze({
     strict: sections.strict ?? false,
+    ...(sections.strict === undefined && options.adjust !== undefined && STRICT_IN_APPS),
     ensemble,
     znodes: sections.znodes ?? {},
     plugins: sections.plugins ?? [],

@@ -66,14 +66,13 @@ export async function readHandler(given: Plugin | string | URL, directory: strin
 export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig): Adjust {
   const defaults = ensembleDefaults(plain);
   return (content) => {
-    const { strict = true, propagator = 'log', ensemble = {}, pipelines = [], ...others } = propertiesOf(content);
+    const { propagator = 'log', ensemble = {}, pipelines = [], ...others } = propertiesOf(content);
     if (!isRecord(content) || !isRecord(ensemble) || !Array.isArray(pipelines)) return content;
     // A process without handlers may share its rc file with the worker.
     const isProducer = handlers.length === 0 && pipelines.every(isOnlyOptions);
     const all = isProducer ? [] : withHandlers(pipelines, handlers).map(withIdleThreads);
     return {
       ...others,
-      strict,
       propagator,
       ensemble: { ...ensemble, ...missingIn(ensemble, defaults) },
       pipelines: all,

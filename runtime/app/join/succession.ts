@@ -47,6 +47,7 @@ import {
   checkPlugins,
   checkPropagators,
   checkSchemas,
+  idlePipelines,
   loadOwnerCode,
   newPorts,
   nullIfMissing,
@@ -277,12 +278,23 @@ export class Succession {
       const response = await this.link.call<ClaimResponse>('join.claim', '{}', { signal }).catch(nullIfMissing);
       if (response === 'keeps')
         this.log('warn', `the owner of data directory ${this.dataDir} has no pipelines: none runs until you stop it`);
+      if (response === 'has-pipelines') await this.#warnOfIdlePipelines(signal);
       if (response === 'hands-over') await this.#queue();
       return response === 'hands-over';
     } catch (error) {
       if (signal.aborted || error instanceof RuntimeConnectionError) return true;
       throw error;
     }
+  }
+
+  async #warnOfIdlePipelines(signal: AbortSignal): Promise<void> {
+    const idle = await idlePipelines(this.start.loaded, this.link, signal);
+    if (idle.length === 0) return;
+    const cause = `another process owns data directory ${this.dataDir}, and only the owner runs handlers`;
+    this.log(
+      'warn',
+      `${idle.join(', ')} will not run until this process takes over: ${cause}. Give every worker all handlers`,
+    );
   }
 
   get #isStandIn(): boolean {

@@ -1,6 +1,6 @@
 /** What a guest does before it may take over: it finds the errors that a start would find, and loads the code that a start needs. */
 
-import { refusalOf } from '../../../core/events/plan/mismatches.ts';
+import { judge, refusalOf } from '../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { ensemblePorts } from '../../ensemble/replica/ensemble-ports.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
@@ -34,12 +34,21 @@ export async function checkPlugins({ config, directory, file }: LoadedConfig, lo
 export async function checkAgainstOwner({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
   const body = JSON.stringify({ pipelines: wantedBy(config) });
   const { problems, mismatches, partitionCounts } = await link.call<Comparison>('config.compare', body, { signal });
-  const refused = config.strict ? mismatches.map(refusalOf) : [];
+  const refused = judge(mismatches, config).refused.map(refusalOf);
   const all = [...problems, ...partitionProblems(config, partitionCounts), ...refused].map((problem) => ({
     origin: file ?? 'configuration',
     ...problem,
   }));
   if (all.length > 0) throw new ConfigError(all);
+}
+
+/** The pipelines of this configuration that the owner does not run. Empty for an owner that cannot list its own. */
+export async function idlePipelines({ config }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
+  const owned = await link.call<readonly string[]>('join.pipelines', '{}', { signal }).catch(nullIfMissing);
+  if (owned === null) return [];
+  return config.pipelines.flatMap(({ name, formerly }) =>
+    owned.includes(name) || owned.includes(formerly ?? name) ? [] : name,
+  );
 }
 
 /** Checks that the replicas and their directories fit the owner's files. @throws DataDirectoryError, ForeignFileError */

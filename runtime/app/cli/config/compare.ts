@@ -48,7 +48,7 @@ async function compareWithDirectory(loaded: LoadedConfig): Promise<Comparison> {
     needsTopics = true;
     return null;
   };
-  const inspector = { leftovers: note, partitionsOf: note };
+  const inspector = { leftovers: note, isUnfinished: note, partitionsOf: note };
   const znodes = readerOf(latestTree(ensemble));
   const found = await compareWithStored(wantedBy(loaded.config), { znodes, inspector });
   return needsTopics ? await compareWithCopy(loaded) : { ...found, partitionCounts: await readPartitionCounts(znodes) };

@@ -5,7 +5,7 @@
  * Exit code 0 without errors, 2 for errors in the configuration, 4 if only plugins fail.
  */
 
-import { textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
+import { judge, type Mismatch, textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/base/config/lint.ts';
@@ -92,14 +92,16 @@ async function storedFindings(loaded: LoadedConfig, flags: ProcessFlags): Promis
   const origin = loaded.file ?? 'default';
   try {
     const { problems = [], mismatches = [], partitionCounts } = (await compareConfig(loaded, flags)) ?? {};
-    const level = loaded.config.strict ? 'error' : 'warning';
+    const { refused, warned } = judge(mismatches, loaded.config);
+    const findingOf = (one: Mismatch, level: Finding['level']): Finding => {
+      return { level, code: one.code, origin, key: one.key, message: textOfMismatch(one) };
+    };
     return [
       ...[...problems, ...partitionProblems(loaded.config, partitionCounts)].map((problem) =>
         problemFinding({ origin, ...problem }),
       ),
-      ...mismatches.map(
-        (one): Finding => ({ level, code: one.code, origin, key: one.key, message: textOfMismatch(one) }),
-      ),
+      ...refused.map((one) => findingOf(one, 'error')),
+      ...warned.map((one) => findingOf(one, 'warning')),
     ];
   } catch (error) {
     const message = `it was not compared with what is stored: ${messageOf(error)}`;

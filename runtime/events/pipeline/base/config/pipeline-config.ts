@@ -186,6 +186,8 @@ export const TIMELINE_SETTINGS = {
 
 export interface Config {
   readonly strict: boolean;
+  /** @internal Set for an app that is strict only by default: a pipeline that its code lacks does not stop the start. */
+  readonly mayLackPipelines?: true;
   /** Absent if the configuration has no such section. */
   readonly timeline?: ValuesOf<typeof TIMELINE_SETTINGS>;
   readonly limiters?: Readonly<Record<string, Limits>>;
