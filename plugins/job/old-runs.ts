@@ -7,7 +7,7 @@
 
 import type { CloudEvent, Entry } from '../../core/hooks/index.ts';
 import { propertiesOf } from '../runs/errors.ts';
-import { outcomeEntry } from '../runs/outcomes.ts';
+import { OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
 import type { StepRecord, WorkflowRun } from '../runs/run-state.ts';
 import type { SchemaOutput } from '../runs/values.ts';
@@ -75,8 +75,8 @@ export function convert(head: OldHead, entries: readonly Entry[]): Loaded {
     },
     starts,
     refusal: deadStart === undefined ? undefined : { error: deadStart, atMs: refusedAtMs },
-    // They have no time, so the turn that stores the record removes them.
-    kept: unlessEmpty(outcomes.map((run) => [run, 0] as const)),
+    // The last of them was replaced when the job began.
+    kept: unlessEmpty(outcomes.map((run) => [run, (head.startedAtMs ?? 0) + OUTCOME_KEEP_MS] as const)),
     asked: unlessEmpty(asked?.waiting),
   };
   const removed = Object.keys(byName).filter((name) => !outcomes.some((run) => name === outcomeEntry(run)));

@@ -3,7 +3,7 @@
 import { taskOf } from '../runs/attempts.ts';
 import type { StepRetry } from '../runs/context.ts';
 import { finish, isExhausted, queue, retry } from './actions.ts';
-import { isEnd } from './phases.ts';
+import { isEnd, rowOf } from './phases.ts';
 import { type Job, TASKS } from './record.ts';
 import { beginNext, takeOver } from './starts.ts';
 import type { Rules, Turn } from './turn.ts';
@@ -20,7 +20,7 @@ function step(turn: Turn, job: Job): boolean {
   else if (next !== undefined && isEnd(phase)) beginNext(turn, job, next);
   else if (next !== undefined && phase === 'postponed') takeOver(turn, job, next);
   else if (task !== undefined) return false;
-  else if (phase === 'delayed' || phase === 'postponed') return dueAtMs <= turn.nowMs && wake(turn, job);
+  else if (rowOf(phase).timer === 'queue' && dueAtMs <= turn.nowMs) queue(turn, job);
   else if (phase === 'queued') startRun(turn, job);
   else if (phase === 'cancelling') finish(turn, job, 'cancelled');
   else if (phase === 'failing') continueFailure(turn, job);
@@ -31,11 +31,6 @@ function step(turn: Turn, job: Job): boolean {
 /** `setState` or a conversion has only set its phase. */
 function isEndedByHand(job: Job): boolean {
   return job.endedAtMs === undefined || (job.callers !== undefined && !isExhausted(job));
-}
-
-function wake(turn: Turn, job: Job): true {
-  queue(turn, job);
-  return true;
 }
 
 function startRun(turn: Turn, job: Job): void {

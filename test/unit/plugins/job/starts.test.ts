@@ -170,7 +170,7 @@ t('a cancel ends a job that waits', async () => {
 });
 
 t('each outcome is kept for its own time, and leaves nothing behind', async () => {
-  await open({ keepMs: { done: DAY, failed: 30 * DAY } }, (data) => data ?? Promise.reject(new Error('down')));
+  await open({ keepMs: { done: DAY + 0.5, failed: 30 * DAY } }, (data) => data ?? Promise.reject(new Error('down')));
   const keys = async () => (await collect(jobs.list())).map(({ key }) => key);
   await jobs.start('x'.repeat(9000), { key: 'done' });
   await jobs.start(undefined, { key: 'failed' });
