@@ -11,7 +11,7 @@ import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
 import type { Operator } from './operator.ts';
-import type { PluginHooks } from './plugin-hooks.ts';
+import type { FullHooks, PluginHooks } from './plugin-hooks.ts';
 import type {
   FailureVerdict,
   Generator,
@@ -58,16 +58,24 @@ export interface Plugin {
   /** The `file` of its handler's definition, from which worker threads import the plugin. */
   readonly handlerFile?: string;
   /** Taps hooks. Called once on each thread that loads the plugin. Don't start any work here: use `hooks.start`. */
-  apply(host: PluginHost): void;
+  apply<Side extends string = 'caller'>(host: HostFor<Side>): void;
 }
 
-/** The API that a plugin's `apply` receives. */
+/** What a test's own host needs to call a plugin's `apply`. The runtime passes a `FullHost`. */
 export interface PluginHost {
   readonly hooks: PluginHooks;
   /** 'main', or 'handler' on a pool thread. Pool threads call only the `handler` hook. */
   readonly thread: 'main' | 'handler';
   readonly log: PluginLog;
 }
+
+/** The API that a plugin's `apply` receives. */
+export interface FullHost extends PluginHost {
+  readonly hooks: FullHooks;
+}
+
+/** Inside `apply`, `Side` is any string, so this is a `FullHost`. A caller gets the default, and may pass a `PluginHost`. */
+type HostFor<Side extends string> = (Record<string, FullHost> & { caller: FullHost | PluginHost })[Side];
 
 /**
  * A plugin module's default export: a plugin, a plugin with options, or a function that takes options and returns a
@@ -78,14 +86,14 @@ export type PluginExport = Plugin | ConfiguredPlugin | ((options: unknown) => Pl
 /** A plugin with its own options. The runtime validates them with the schema before it calls `apply`. */
 export interface ConfiguredPlugin extends Omit<Plugin, 'apply'> {
   readonly options: StandardSchema;
-  apply(host: PluginHost, options: unknown): void;
+  apply<Side extends string = 'caller'>(host: HostFor<Side>, options: unknown): void;
 }
 
 /** The argument of `definePlugin`. */
 export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
   /** Validates the `options` of the plugin's entry in `plugins`, and fills in defaults. */
   readonly options: StandardSchema<unknown, Options>;
-  apply(host: PluginHost, options: Options): void;
+  apply<Side extends string = 'caller'>(host: HostFor<Side>, options: Options): void;
 }
 
 /**

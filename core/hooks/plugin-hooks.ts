@@ -77,11 +77,6 @@ export interface PluginHooks {
   /** Called for each dead letter. Sync, in load order, read-only. Errors are reported. */
   readonly deadLettered: Tap<[DeadLetter], void>;
   /**
-   * Called when a key gets the label `problem`, or another cause in it: a job has failed, or a run is held. It is called after the
-   * commit, in the process that has the key, so a crash in between loses the call. Sync, in load order, read-only. Errors are reported.
-   */
-  readonly problem: Tap<[KeyProblem], void>;
-  /**
    * Wraps each call of `handle` and `onTimer` in a context, such as a tracing span, on any thread. Called when a
    * handler is created. Each plugin can add one context; the first plugin loaded is outermost. Errors are reported.
    */
@@ -107,15 +102,39 @@ export type EnterContext = <Result>(value: unknown, call: () => Result) => Resul
 
 /** The side of a hook that plugins see. */
 export interface Tap<Arguments extends readonly unknown[], Result> {
-  /**
-   * Write `tap(fn)`, or `tap(name, fn)` as in tapable. Errors name the plugin, so the name has no effect.
-   * @throws Error if called after plugins have finished loading
-   */
+  /** @throws Error if called after plugins have finished loading */
+  tap(fn: (...args: Arguments) => Result): void;
+}
+
+/** A `Tap` that also takes `tap(name, fn)`, as in tapable. Errors name the plugin, so the name has no effect. */
+export interface NamedTap<Arguments extends readonly unknown[], Result> extends Tap<Arguments, Result> {
+  /** @throws Error if called after plugins have finished loading */
   tap(
     ...given:
       | [fn: (...args: Arguments) => Result]
       | [name: string | { readonly name: string }, fn: (...args: Arguments) => Result]
   ): void;
+}
+
+type NamedTaps = {
+  readonly [Name in keyof PluginHooks]: PluginHooks[Name] extends StepTaps<infer Step>
+    ? NamedStepTaps<Step>
+    : PluginHooks[Name] extends Tap<infer Arguments, infer Result>
+      ? NamedTap<Arguments, Result>
+      : never;
+};
+
+interface NamedStepTaps<Step> {
+  for(name: string): NamedTap<[], StepRecipe<Step>>;
+}
+
+/** The hooks that a plugin gets: `PluginHooks`, each as a `NamedTap`, and `problem`. */
+export interface FullHooks extends NamedTaps {
+  /**
+   * Called when a key gets the label `problem`, or another cause in it: a job has failed, or a run is held. It is called after the
+   * commit, in the process that has the key, so a crash in between loses the call. Sync, in load order, read-only. Errors are reported.
+   */
+  readonly problem: NamedTap<[KeyProblem], void>;
 }
 
 /** What the hook `problem` receives. */
@@ -295,7 +314,7 @@ export class HookTable {
   }
 
   /** Creates the hooks that one plugin taps. */
-  tapsFor(plugin: string): PluginHooks {
+  tapsFor(plugin: string): FullHooks {
     const life: PluginLife = { isOver: false, claims: [], health: null, callContext: null, done: new Set(), stops: [] };
     this.#lives.set(plugin, life);
     const stage = (name: LifecycleName, failure: 'fatal' | 'reported') => {
@@ -384,7 +403,7 @@ export class HookTable {
     }
   }
 
-  #stepTaps<Step>(plugin: string, life: PluginLife, table: StepTable<Step>): StepTaps<Step> {
+  #stepTaps<Step>(plugin: string, life: PluginLife, table: StepTable<Step>): NamedStepTaps<Step> {
     return {
       for: (name) =>
         this.#valueTap(plugin, `${table.kind} ${name}`, (fn) => {
@@ -402,7 +421,7 @@ export class HookTable {
     life: PluginLife,
     hook: string,
     attach: Attach<Arguments, void>,
-  ): Tap<Arguments, void> {
+  ): NamedTap<Arguments, void> {
     return this.#tap(plugin, hook, (fn) =>
       attach((...args) => {
         if (this.#hears(plugin, life)) this.#reported(plugin, hook, () => this.watchResult(plugin, hook, fn(...args)));
@@ -415,7 +434,7 @@ export class HookTable {
     plugin: string,
     hook: string,
     attach: Attach<Arguments, Result>,
-  ): Tap<Arguments, Result> {
+  ): NamedTap<Arguments, Result> {
     return this.#tap(plugin, hook, (fn) =>
       attach((...args) => {
         const result = fn(...args);
@@ -430,7 +449,7 @@ export class HookTable {
     plugin: string,
     life: PluginLife,
     { stage, failure }: { readonly stage: LifecycleName; readonly failure: 'fatal' | 'reported' },
-  ): Tap<[LifecycleInfo], void | Promise<void>> {
+  ): NamedTap<[LifecycleInfo], void | Promise<void>> {
     // When a stage ends, it has called the taps of every plugin that was loaded at the time.
     const isOnce = failure === 'fatal';
     return this.#tap(plugin, stage, (fn) => {
@@ -453,7 +472,7 @@ export class HookTable {
     plugin: string,
     hook: string,
     attach: Attach<Arguments, Result>,
-  ): Tap<Arguments, Result> {
+  ): NamedTap<Arguments, Result> {
     return {
       tap: (...given) => {
         const fn = given.length === 1 ? given[0] : given[1];

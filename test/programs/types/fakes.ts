@@ -5,7 +5,15 @@
 import { EMPTY } from 'rxjs';
 import type { App, JoinedRuntime, PipelineStatus, Runtime, RuntimeOperations } from 'threadkeeper';
 import type { RemoteRuntime } from 'threadkeeper/client';
-import type { CloudEvent, HandlerContext, TaskContext } from 'threadkeeper/plugin';
+import type {
+  CloudEvent,
+  ConfiguredPlugin,
+  HandlerContext,
+  Plugin,
+  PluginHost,
+  Tap,
+  TaskContext,
+} from 'threadkeeper/plugin';
 import type { TestTopology } from 'threadkeeper/testing';
 import {
   defineJob,
@@ -94,6 +102,26 @@ declare const jobSettings: JobSettings;
 declare const workflowSettings: WorkflowSettings;
 await jobSettings.run(event, job);
 await workflowSettings.run(event, workflow);
+
+const ignored = { tap: unused };
+const steps = { for: () => ignored };
+const start: PluginHost['hooks']['start'] = { tap: (fn) => void fn({ pipelines: [] }) };
+const host: PluginHost = {
+  thread: 'main',
+  log,
+  hooks: {
+    ...{ generator: steps, propagator: steps, operator: steps, handler: steps },
+    ...{ init: ignored, start, drain: ignored, stop: ignored, health: ignored, callContext: ignored },
+    ...{ generated: ignored, publishing: ignored, handling: ignored, handled: ignored, deadLettered: ignored },
+  },
+};
+export const tap: Tap<[number], void> = { tap: (fn) => fn(1) };
+const plugin: Plugin = { name: 'audit', apply: ({ hooks }: PluginHost) => hooks.start.tap(unused) };
+declare const configured: ConfiguredPlugin;
+plugin.apply(host);
+configured.apply(host, {});
+mail.apply(host);
+export const hostOfApply: Parameters<Plugin['apply']>[0]['thread'] = host.thread;
 
 export const run: WorkflowRun = { workflow: 'mail', status: 'done', steps: [], early: [], callers: [] };
 export const counts: RunCounts = { waiting: 0, delayed: 0, running: 0, held: 0, done: 1, failed: 0, cancelled: 0 };
