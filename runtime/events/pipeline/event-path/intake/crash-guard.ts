@@ -78,6 +78,8 @@ interface Leftovers {
 /** The suspect whose turn it is. */
 interface SoloRun {
   readonly event: PendingEvent;
+  /** As in the partition's record before the run. */
+  readonly crashed: Crashes | undefined;
   status: 'recording' | 'recorded' | 'started';
   readonly release: () => void;
 }
@@ -188,21 +190,15 @@ export class CrashGuard {
   /** Never rejects. */
   dropPartition(partition: number): Promise<void> {
     this.#causes.delete(partition);
-    if (this.#wasBlocked) this.#leaveRecord(partition);
+    if (this.#wasBlocked) {
+      this.#recorded.delete(partition);
+      this.#suspects.delete(partition);
+    }
     return this.#forget(this.#recorded.has(partition) ? [partition] : []);
   }
 
   get #wasBlocked(): boolean {
     return this.#options.blocks?.longBlockMs(Infinity) != null;
-  }
-
-  /** The partition's next owner may have written the record by now. */
-  #leaveRecord(partition: number): void {
-    this.#recorded.delete(partition);
-    this.#suspects.delete(partition);
-    if (this.#solo?.event.partition !== partition) return;
-    this.#solo.release();
-    this.#solo = null;
   }
 
   /** Whether the next event may start now. After `wait`, `onChange` follows. A failure means that the event is the cause. */
@@ -288,7 +284,7 @@ export class CrashGuard {
   async #beginSoloRun(event: PendingEvent, { record }: Leftovers): Promise<void> {
     const { onChange } = this.#options;
     const { ready, release } = this.reserveSoloRun();
-    const solo: SoloRun = { event, status: 'recording', release };
+    const solo: SoloRun = { event, crashed: record.crashed, status: 'recording', release };
     const running = idOf(event);
     this.#solo = solo;
     await ready;
@@ -306,7 +302,9 @@ export class CrashGuard {
     const { partition } = solo.event;
     const cleared = this.#update((records) => {
       const record = records[partition];
-      if (record !== undefined) records[partition] = { ...record, running: undefined };
+      // If another process has taken over and counted this run as a crash, `running` is its own.
+      const isOurs = record?.crashed?.id === solo.crashed?.id && record?.crashed?.count === solo.crashed?.count;
+      if (record !== undefined && isOurs) records[partition] = { ...record, running: undefined };
     });
     void cleared.then(solo.release);
   }

@@ -1,5 +1,7 @@
 /** An event that blocks each process until it loses the partition must come under suspicion, like one that ends it (E358). */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { MapZnodes } from '../../../../../runtime/app/testing/map-znodes.ts';
@@ -10,32 +12,52 @@ import { unchecked } from '../../../../support/unchecked.ts';
 
 const t = suite('pipeline/blocked handlers');
 
-/** Two processes take turns at a partition whose oldest event stays unfinished. */
-async function hasSuspectsAfterTurns(blockedMs: number | null): Promise<boolean> {
+const DELIVERY = { topic: 'in', partition: 0, offset: 7, key: 'ada', event: { type: 'report' } };
+
+/**
+ * Two processes take turns at a partition whose oldest event stays unfinished. Each notices its loss only after the other has started.
+ * @returns why the event was given up; null if it still runs after ten turns
+ */
+async function playTurns(blockedMs: number | null): Promise<string | null> {
   const closing = new AbortController();
   const common = {
     znodes: new MapZnodes(),
     path: '/starts',
-    soloRuns: new SerialQueue(),
     blocks: { longBlockMs: () => blockedMs },
     subscription: unchecked<never>({}),
     scheduler: new Scheduler(),
     seams: { ...SYSTEM_SEAMS, log: { info() {}, warn() {} } },
     signal: closing.signal,
-    onChange() {},
   };
-  const [a, b] = [new CrashGuard(common), new CrashGuard(common)];
+  let onRecorded = (): void => {};
+  const guardOf = () => new CrashGuard({ ...common, soloRuns: new SerialQueue(), onChange: () => onRecorded() });
   const found = { offsets: undefined, oldestIn: () => ['offset 7'] };
-  for (const [turn, guard] of [a, b, a].entries()) {
-    guard.watch(0, (await guard.recordStart([0], found, { inFlightMax: 10, timeoutMs: 1000 })).get(0));
-    if (turn < 2) await guard.dropPartition(0);
+  try {
+    for (
+      let [turn, owner, before] = [0, guardOf(), guardOf()];
+      turn < 10;
+      [turn, owner, before] = [turn + 1, before, owner]
+    ) {
+      owner.watch(0, (await owner.recordStart([0], found, { inFlightMax: 10, timeoutMs: 1000 })).get(0));
+      const verdict = owner.check(new PendingEvent(0, unchecked(DELIVERY)), { attempts: 2 });
+      if (typeof verdict !== 'string') return verdict.message;
+      if (verdict === 'wait') await new Promise<void>((resolve) => (onRecorded = resolve));
+      before.step();
+      await before.dropPartition(0);
+      await nextTurn();
+    }
+    return null;
+  } finally {
+    closing.abort();
   }
-  closing.abort();
-  return a.isActive;
 }
 
-t('a partition that is lost after a long block counts as a crash, and a rebalance does not', async () => {
-  assert.equal([await hasSuspectsAfterTurns(20_000), await hasSuspectsAfterTurns(null)], [true, false]);
+t('an event that blocks each process until it loses the partition is given up, with that reason', async () => {
+  assert.match(String(await playTurns(20_000)), /2 times .* was blocked/);
+});
+
+t('rebalances do not count against an event', async () => {
+  assert.is(await playTurns(null), null);
 });
 
 t.run();
