@@ -158,7 +158,7 @@ t('an imported timer keeps its trace and priority', async () => {
   assert.is(await target.stateOf('jobs', 'ada'), `${traceparent} 1`);
 });
 
-t('over kafka, tasks move to the next process, and the largest results and settings fit', async () => {
+t('over kafka, tasks move only when their process stops, and the largest results and settings fit', async () => {
   const [port = 0] = await findFreePorts(1);
   const server = await start({ config: { ensemble: { ...LOCAL, inMemory: true, kafkaPort: port } }, log: () => {} });
   runtimes.push(server);
@@ -173,10 +173,11 @@ t('over kafka, tasks move to the next process, and the largest results and setti
   for (const key of keys) await startWaiting(first, key);
   const untilShared = (...all: Runtime[]) =>
     eventually(async () => {
-      const counts = await Promise.all(all.map(async (one) => (await one.statusOf('jobs')).tasks?.running ?? 0));
-      return !counts.includes(0) && counts.reduce((sum, count) => sum + count) === keys.length;
+      const found = await Promise.all(all.map((one) => one.statusOf('jobs')));
+      const isShared = found.every(({ partitions }) => partitions?.own === 2 / all.length);
+      return isShared && found.every(({ tasks }, at) => tasks?.running === (at === 0 ? keys.length : 0));
     }, PATIENCE);
-  // A rolling deploy. If its rebalances counted as crashes, the tasks would run one at a time.
+  // Their partition goes and comes back, while all tasks keep running in the first process.
   for (let round = 0; round < 3; round += 1) {
     const other = await join();
     await untilShared(first, other);
