@@ -9,7 +9,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { RunCounts } from '../../plugins/workflow/index.ts';
 import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
 import { eventually } from '../support/eventually.ts';
-import { range } from '../support/handler-rig.ts';
 import type { Work } from './deploy-app.ts';
 import { type FleetOptions, type FleetProcess, GrowingFleet } from './growing-fleet.ts';
 
@@ -20,6 +19,8 @@ const SHORT_EVERY_MS = 250;
 /** How many long jobs run at any time. */
 const LONG_JOBS = 24;
 const PATIENCE = { withinMs: 600_000, everyMs: 250 };
+
+const range = (length: number, name: (at: number) => string): string[] => Array.from({ length }, (_, at) => name(at));
 
 interface DeployOptions extends Pick<FleetOptions, 'servers'> {
   readonly endedJobs: number;
