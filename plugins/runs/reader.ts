@@ -93,6 +93,8 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
   const outcome = outcomeOf(reader, key, wanted);
   if (outcome.status === 'open') return stillOpen({ ...outcome, wanted: { run: outcome.run } });
+  if (outcome.status === 'missing' && wanted.run !== undefined)
+    return { value: { status: 'cancelled', run: wanted.run, error: 'its key was erased, or its keepMs is over' } };
   const { entry, ...rest } = outcome;
   return { value: entry === undefined ? rest : { ...rest, value: key.entries.get<RunOutcome>(entry)?.value } };
 }

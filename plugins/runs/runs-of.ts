@@ -214,7 +214,7 @@ export class Runs<Data = unknown, Result = unknown> {
     const to = { pipeline: this.#pipeline };
     await this.send(which, COMMANDS.cancel, { ...options, to });
     const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, { ...options, unless: to }, signal);
-    await within(2 * WORKER_WAIT_MS, undefined, notify).catch((error: unknown) => {
+    await within(WORKER_WAIT_MS, undefined, notify).catch((error: unknown) => {
       // There is no such pipeline. After any other error, the stored cancel still counts.
       if (propertiesOf(error).name === 'RangeError') throw error;
     });

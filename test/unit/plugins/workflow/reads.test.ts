@@ -162,6 +162,13 @@ for (const [kind, definition] of Object.entries({ job, workflow: flow })) {
     assert.equal([status, changes], [first, [first, 'done']]);
   });
 
+  t(`a caller that waits for a ${kind} learns that its key is erased`, async () => {
+    const runs = await open(definition);
+    await runs.start(1, { ...k, delayMs: 100 * MINUTE });
+    void topology.clock.wait(MINUTE, new AbortController().signal).then(() => topology.erase('k'));
+    assert.match(await failure(runs.result('k')), /RequestError.*is cancelled: its key was erased/);
+  });
+
   t(`start of a ${kind} refuses data or a key that could never run`, async () => {
     const runs = await open(definition);
     assert.match(await failure(runs.start('x'.repeat(4_500_000))), /RangeError: start needs data of up to/);

@@ -19,6 +19,8 @@ import { UnhandledEvents } from './unhandled-events.ts';
 
 /** An event can vanish before it is read, so barred keys are checked again this often. */
 const SWEEP_MS = 1000;
+/** A read finds the events of further keys by its own scan. */
+const UNTOLD_MAX = 10_000;
 /** After this time, the log says why no task starts. */
 const SLOW_SCAN_MS = 3000;
 
@@ -43,6 +45,7 @@ export class TaskBars {
   readonly #lookups = new Map<string, Promise<void>>();
   /** The keys for which `has` has returned true. */
   readonly #barred = new Set<string>();
+  readonly #untold = new Set<string>();
   /** `intake.loads` when the last scan of all partitions began, and how many of those scans are running. */
   #loads = 0;
   #loadScans = 0;
@@ -109,7 +112,17 @@ export class TaskBars {
 
   /** This process has stored an event of the key. */
   onPublished(key: string, event: CloudEvent): void {
-    if (this.#options.stopsTasks?.(event) === true) void this.lookFor(key);
+    const { stopsTasks, intake } = this.#options;
+    if (stopsTasks?.(event) !== true) return;
+    void this.lookFor(key);
+    if (!intake.store.isShared || intake.partitionOf(this.unhandled.partitionOf(key)) !== null) return;
+    this.#untold.add(ownString(key));
+    if (this.#untold.size > UNTOLD_MAX) this.#untold.delete(this.#untold.values().next().value ?? key);
+  }
+
+  /** Whether this process has stored such an event for another process's key, which may not know of it. It says so once. */
+  takeUntold(key: string): boolean {
+    return this.#untold.delete(key);
   }
 
   /** Bars the key until a scan has shown whether that is needed. Never rejects. */

@@ -19,6 +19,7 @@ import { keyNoteRange } from '../../../../../core/events/state/record-format.ts'
 import type { StatePage, StatePageRequest } from '../../../../../core/events/state/state-pages.ts';
 import { namesIn, type TaskStage } from '../../../../../core/events/tasks/task-record.ts';
 import { Observable } from '../../../../kit/rxjs.ts';
+import { withAnySignal } from '../../../../kit/shared-abort.ts';
 import { systemTimer } from '../../../shared/seams.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import type { Whole } from '../../key-features/streams/follow-stream.ts';
@@ -73,13 +74,19 @@ export class Peeks {
   }
 
   /** Reads again at each change, until the view has no `next` query, the time is up, or the pipelines stop. */
-  async until(key: string, query: unknown, { waitMs, signal }: WaitOptions): Promise<Waited> {
-    const { services, ended } = this.#running;
+  until(key: string, query: unknown, { waitMs, signal }: WaitOptions): Promise<Waited> {
+    return withAnySignal([this.#running.ended.signal, signal], (over) => this.#until(key, query, waitMs, over));
+  }
+
+  async #until(key: string, query: unknown, waitMs: number, signal: AbortSignal): Promise<Waited> {
+    const { services } = this.#running;
     const { clock, startTimer = systemTimer } = services.seams;
     const sinceMs = clock.elapsedMs();
     const probe: Probe = { key };
     const caller = services.requests.addWaiter(this.#config.name);
-    const changes = this.#changesOf(probe, [ended.signal, signal]);
+    const changes = this.#changesOf(probe);
+    if (signal.aborted) changes.end();
+    signal.addEventListener('abort', changes.end);
     const stopTimer = startTimer(waitMs, changes.end);
     try {
       for (let asked = query; ; ) {
@@ -100,7 +107,7 @@ export class Peeks {
     this.#reader();
     return new Observable((subscriber) => {
       const probe: Probe = { key };
-      const changes = this.#changesOf(probe, []);
+      const changes = this.#changesOf(probe);
       const follow = async (): Promise<void> => {
         let last: string | undefined | null = null;
         do {
@@ -181,6 +188,8 @@ export class Peeks {
   async #readIn<Result>(sink: Sink, probe: Probe, use: (key: CurrentKey) => Result) {
     const { key } = probe;
     const { unhandled } = sink.bars;
+    // First, because the scan below may take longer than the caller of a cancel waits.
+    const told = sink.bars.takeUntold(key) ? await this.#others?.(key) : undefined;
     if (probe.scanned?.sink !== sink) {
       const read = await unhandled.readNow(key, (unread, records, events) => {
         probe.scanned = { sink, unread };
@@ -204,9 +213,11 @@ export class Peeks {
         needsOwner ||= !unread.partition.isOwn && events.some(({ event }) => this.#states.view?.stopsTasks?.(event));
         return use(this.#currentKey(records, key, { sink, events, stages, isBehind, onStage }));
       });
-    const read = await readWith();
+    const read = await readWith(told);
     // Only the owner of the key's partition knows which tasks have begun, and only it can bar them.
-    return needsOwner && this.#others !== undefined ? await readWith(await this.#others(key)) : read;
+    return needsOwner && told === undefined && this.#others !== undefined
+      ? await readWith(await this.#others(key))
+      : read;
   }
 
   #currentKey(
@@ -251,9 +262,9 @@ export class Peeks {
   }
 
   /** `next` resolves once the key may have changed since it last did, or with false after `end`. */
-  #changesOf(probe: Probe, signals: readonly (AbortSignal | undefined)[]) {
+  #changesOf(probe: Probe) {
     const { startTimer = systemTimer } = this.#running.services.seams;
-    const due = { isChanged: false, isOver: signals.some((signal) => signal?.aborted), wake: (): void => {} };
+    const due = { isChanged: false, isOver: false, errors: [] as unknown[], wake: (): void => {} };
     const onChange = (): void => {
       due.isChanged = true;
       due.wake();
@@ -262,20 +273,23 @@ export class Peeks {
       due.isOver = true;
       due.wake();
     };
-    const touches = this.#states.touches$(probe.key).subscribe({ next: onChange, error: onEnd, complete: onEnd });
-    for (const signal of signals) signal?.addEventListener('abort', onEnd);
+    const onError = (error: unknown): void => {
+      due.errors.push(error);
+      onEnd();
+    };
+    const touches = this.#states.touches$(probe.key).subscribe({ next: onChange, error: onError, complete: onEnd });
     return {
       async next(): Promise<boolean> {
         const polls = probe.hasUnhandled && probe.scanned?.unread.partition.isOwn === false;
         const stopPoll = polls ? startTimer(OTHERS_POLL_MS, onChange) : undefined;
         if (!due.isChanged && !due.isOver) await new Promise<void>((resolve) => (due.wake = resolve));
         stopPoll?.();
+        if (due.errors.length > 0) throw due.errors[0];
         due.isChanged = false;
         return !due.isOver;
       },
       end(): void {
         touches.unsubscribe();
-        for (const signal of signals) signal?.removeEventListener('abort', onEnd);
         onEnd();
       },
     };
