@@ -13,7 +13,6 @@ import type { RunningConfig } from '../events/pipeline/base/config/pipeline-conf
 import { monotonicMs } from '../kit/clock.ts';
 import { inEmptyContext } from '../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
-import { limitMemory } from '../kit/thread-memory.ts';
 import { exposuresOf, trustedClientsOf } from './access/exposure.ts';
 import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
 import type { PrepareOptions } from './backup/continuous/prepare.ts';
@@ -130,7 +129,8 @@ export async function openLoaded(
   start: RuntimeOpenOptions['start'],
 ): Promise<OpenedRuntime> {
   setLogFormat(loaded.config.ensemble.logFormat);
-  limitMemory(loaded.config.ensemble.memoryLimitMiB);
+  const { memoryLimitMiB } = loaded.config.ensemble;
+  if (memoryLimitMiB !== null) (await import('../kit/thread-memory.ts')).limitMemory(memoryLimitMiB);
   const log = start.log ?? createLog('runtime');
   for (const warning of loaded.warnings) log('warn', warning);
   for (const { message } of exposuresOf(loaded.config.ensemble)) log('warn', message);

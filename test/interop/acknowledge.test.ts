@@ -77,7 +77,7 @@ async function loseMachines(acknowledge: boolean): Promise<readonly string[]> {
   process.stdout.write(`
 acknowledge: ${acknowledge}, leaseMs: ${LEASE_MS}, kills: ${KILLS}
   lost: ${lost.length} of ${started.length} acknowledged starts
-  latency of 50 callers: ${spreadOf(started.map(({ ms }) => ms))}
+  latency of 50 callers: ${spreadOf(linesOf(audit, 'together').map(({ ms }) => ms))}
   latency of one caller: ${spreadOf(linesOf(audit, 'alone').map(({ ms }) => ms))}
   from a kill to the next acknowledged start: ${spreadOf(resumedMs)}
 `);

@@ -1,6 +1,6 @@
 /**
- * A worker that starts jobs under load until it is killed, and prints each acknowledged key with its latency. With `audit`, it prints each
- * key of the file `keys` whose job finishes, and the latencies of a lone caller. See interop/acknowledge.
+ * A worker that starts jobs under load until it is killed, and prints each acknowledged key. With `audit`, it prints each
+ * key of the file `keys` whose job finishes, and then measures one caller and many. See interop/acknowledge.
  */
 
 import { readFileSync, writeSync } from 'node:fs';
@@ -21,11 +21,14 @@ async function start(kind: string, key: string): Promise<void> {
   writeSync(1, `${kind} ${key} ${performance.now() - beganMs}\n`);
 }
 
-async function keepStarting(caller: number): Promise<never> {
-  for (let count = 0; ; count++) {
-    await start('started', `${name}-${caller}-${count}`);
-    await pause(Math.random() * 200);
-  }
+async function startFromAll(kind: string, callsEach: number): Promise<void> {
+  const callers = Array.from({ length: CALLERS }, async (_, caller) => {
+    for (let count = 0; count < callsEach; count++) {
+      await start(kind, `${name}-${caller}-${count}`);
+      await pause(Math.random() * 200);
+    }
+  });
+  await Promise.all(callers);
 }
 
 async function audit(): Promise<void> {
@@ -35,9 +38,10 @@ async function audit(): Promise<void> {
     console.log(`done ${key}`);
   }
   for (let count = 0; count < 9; count++) await pause(250).then(() => start('alone', `alone-${count}`));
+  await startFromAll('together', 10);
   await app.stop();
 }
 
 await app.start();
 if (name === 'audit') await audit();
-else await Promise.all(Array.from({ length: CALLERS }, (_, caller) => keepStarting(caller)));
+else await startFromAll('started', Infinity);

@@ -13,7 +13,6 @@ import { marked } from '../../kit/bus/own-messages.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
-import { limitMemory } from '../../kit/thread-memory.ts';
 import { ReplicaAdmin } from '../admin/replica-admin.ts';
 import { serveLink } from '../net/client-carrier.ts';
 import { type ClientPorts, openClientPorts } from '../net/client-ports.ts';
@@ -63,7 +62,6 @@ function awaitNextBegin(inbox: ThreadInbox): void {
     }
     inbox.hold();
     setLogFormat(message.data.settings.logFormat);
-    limitMemory(message.data.settings.memoryLimitMiB);
     const source = `replica ${message.data.id}`;
     const forward: Log = (level, text, stack) => post({ type: 'log', line: { level, source, text, stack } });
     const log = message.data.settings.forwardsLog ? forward : createLog(source);
@@ -92,6 +90,8 @@ function failWith(log: Log): Fail {
 
 async function run(data: ReplicaThreadData, context: ThreadContext): Promise<void> {
   post({ type: 'started', thread: systemThreadId() });
+  const { memoryLimitMiB } = data.settings;
+  if (memoryLimitMiB !== null) (await import('../../kit/thread-memory.ts')).limitMemory(memoryLimitMiB);
   const meters = new ReplicaMeters(
     data.storage.type === 'files' ? data.storage.settings.fsyncWarningThresholdMs : undefined,
   );
