@@ -16,7 +16,9 @@ COPY plugins plugins
 RUN install -d -m 700 -o node -g node /data
 
 # These go before the same settings of the configuration file. Inside a container, 0.0.0.0 is its own network.
+# A smaller young generation saves memory under load. docs/memory.md says when to add --max-old-space-size.
 ENV NODE_ENV=production \
+    NODE_OPTIONS=--max-semi-space-size=8 \
     THREADKEEPER_ADMIN_HOST=0.0.0.0 \
     THREADKEEPER_ADMIN_PORT=8080 \
     THREADKEEPER_LOG_FORMAT=json

@@ -51,7 +51,7 @@ const image = (() => {
   const valueIn = (wanted: string): string => last.find(({ name }) => name === wanted)?.value ?? '';
   const settings = valueIn('ENV')
     .split(' ')
-    .map((pair) => pair.split('=', 2) as [string, string]);
+    .map((pair) => pair.split(/=(.*)/, 2) as [string, string]);
   return { lines, valueIn, environment: Object.fromEntries(settings) as Readonly<Record<string, string>> };
 })();
 
@@ -155,7 +155,7 @@ t('the image copies files that the project has, and its variables are settings',
     copied.filter((name) => !existsSync(join(project, name))),
     [],
   );
-  const known = new Set(['NODE_ENV', ...Object.keys(ENSEMBLE_SETTINGS).map(variableOf)]);
+  const known = new Set(['NODE_ENV', 'NODE_OPTIONS', ...Object.keys(ENSEMBLE_SETTINGS).map(variableOf)]);
   const named = [image.environment, variablesOf(manifest('StatefulSet').spec.template.spec.containers[0])];
   assert.equal(
     named.flatMap((variables) => Object.keys(variables)).filter((name) => !known.has(name)),
