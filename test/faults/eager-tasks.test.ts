@@ -26,7 +26,7 @@ async function run<Printed>(program: string, argument: unknown): Promise<[Printe
   child.stdout.on('data', (text) => (out += text));
   child.stderr.on('data', (text) => (errors += text));
   const [code, signal] = await once(child, 'close');
-  assert.ok(code === 0 || code === 143 || (signal !== null && !child.killed), `${code ?? signal}: ${errors}`);
+  assert.ok(code === 0 || (signal !== null && !child.killed), `${code ?? signal}: ${errors}`);
   return [out.split('\n').flatMap((line) => (/^[{[]["{]/.test(line) ? JSON.parse(line) : [])), signal];
 }
 
@@ -54,7 +54,7 @@ t('each job keeps to its floor of records and bytes in the state topic', async (
 
 t('a stop while jobs run before their commits repeats none of them', async () => {
   const all = keys('k', 300);
-  const first = await live({ name: 'first', starts: all, awaits: [], endsAt: ['k40', 'SIGTERM'] });
+  const first = await live({ name: 'first', starts: all, awaits: [], endsAt: ['k40', 'stop'] });
   const second = await live({ name: 'second', starts: [], awaits: all });
   assert.equal([first.calls.find(({ key }) => key === 'k40')?.isEarly, second.calls.length > 0], [true, true]);
   assert.equal([...first.calls, ...second.calls].map(({ key }) => key).sort(), all.toSorted());

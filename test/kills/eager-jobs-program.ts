@@ -1,5 +1,5 @@
 /**
- * One life of a worker with short jobs, for faults/eager-tasks. A job's data says how it ends the process. It prints a line of JSON
+ * One life of a worker with short jobs, for faults/eager-tasks. It prints a line of JSON
  * for each call that begins, and for each result that a caller gets.
  */
 
@@ -15,8 +15,8 @@ export interface Life {
   /** Keys to start, and keys whose results it waits for. */
   readonly starts: readonly string[];
   readonly awaits: readonly string[];
-  /** The call with this key sends the signal to its own process. */
-  readonly endsAt?: readonly [key: string, signal: 'SIGKILL' | 'SIGTERM'];
+  /** The call with this key kills its process, or stops the app. */
+  readonly endsAt?: readonly [key: string, how: 'SIGKILL' | 'stop'];
 }
 
 /** `isEarly`: the job's start was not committed yet. */
@@ -25,12 +25,18 @@ export type Line = { readonly key: string } & ({ readonly isEarly: boolean } | {
 const { dataDir, name, starts, awaits, endsAt }: Life = JSON.parse(process.argv[2] ?? '');
 const print = (line: Line): void => void writeSync(1, `${JSON.stringify(line)}\n`);
 
+let isStopping = false;
+
 const job = defineJob({
   name: 'short',
   retry: { attempts: 1 },
   async run(_, { key }): Promise<string> {
-    print({ key, isEarly: (await app.stateOf('short', key)) === undefined });
-    if (key === endsAt?.[0]) process.kill(process.pid, endsAt[1]);
+    print({ key, isEarly: !isStopping && (await app.stateOf('short', key)) === undefined });
+    if (key === endsAt?.[0] && endsAt[1] === 'SIGKILL') process.kill(process.pid, 'SIGKILL');
+    if (key === endsAt?.[0]) {
+      isStopping = true;
+      void app.stop();
+    }
     return await pause(key === endsAt?.[0] ? 200 : 1, name);
   },
 });
@@ -45,4 +51,4 @@ const results = awaits.map(async (key) => {
 });
 await app.resume('short');
 await Promise.all(results);
-if (endsAt?.[1] !== 'SIGTERM') await app.stop();
+if (endsAt?.[1] !== 'stop') await app.stop();

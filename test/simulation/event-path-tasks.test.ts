@@ -1,7 +1,7 @@
 /**
  * The event's path with tasks, under a seeded world on a virtual clock: starts, aborts, replacements, retries, timeouts, calls that ignore
  * their signals, failing `onTask`, pauses, reloads, rebalances, stops, kills, lost commits, erases and a damaged store. Checks E190 to
- * E193 of core/SPEC.md.
+ * E193 of core/SPEC.md, and E195 and E196 where the tasks are eager.
  */
 
 import { NonRetryableError } from '../../core/events/results/failure.ts';
@@ -53,6 +53,8 @@ const EMPTY: Ledger = { events: [], started: [], ended: [] };
 
 interface Call extends Task<Job> {
   readonly life: number;
+  /** It began before its commit. */
+  isEarly: boolean;
   abortedMs: number | null;
   returnedMs: number | null;
 }
@@ -61,6 +63,7 @@ const reached = new Set<string>();
 
 class World {
   readonly #seed: number;
+  readonly #isEager: boolean;
   readonly #chance: () => number;
   readonly #rig: PathRig<Ledger>;
   /** An erased key is never used again, so anything of it has come back. */
@@ -78,7 +81,8 @@ class World {
   #isPaused = false;
   #isFixed = false;
 
-  constructor(seed: number) {
+  constructor(seed: number, tasks: 'stored first' | 'eager') {
+    this.#isEager = tasks === 'eager';
     this.#seed = seed;
     this.#chance = seededChance(seed);
     const retry = { attempts: 3, delayMs: 1200, jitter: 0 };
@@ -108,11 +112,13 @@ class World {
 
   async #play(): Promise<void> {
     const rig = this.#rig;
+    // A task begins early only if a slot is free, and a disturbance has to come within its hold.
+    const kinds = this.#isEager ? [...KINDS, ...Array<Job['kind']>(60).fill('quick')] : KINDS;
     await rig.restart();
     for (let step = 0; step < STEPS; step += 1) {
       for (let left = this.#chance() < 0.1 ? 12 : 1; left > 0; left -= 1)
-        await this.#send(this.#chance() < 0.15 ? 'abort' : this.#pick(KINDS), this.#pick(['x', 'y', 'z']));
-      await rig.clock.advance(Math.floor(this.#chance() ** 2 * 1500));
+        await this.#send(this.#chance() < 0.15 ? 'abort' : this.#pick(kinds), this.#pick(['x', 'y', 'z']));
+      await rig.clock.advance(Math.floor(this.#chance() ** 2 * (this.#isEager && step % 4 > 0 ? 80 : 1500)));
       await this.#disturb();
       if (step === STEPS / 2) await this.#erase();
     }
@@ -133,11 +139,15 @@ class World {
     this.#firstCall = this.#calls.length;
     const start = (state: Ledger, job: Job) => ({
       state: { ...state, started: [...state.started, job.id] },
-      tasks: { [job.name]: { data: job } },
+      tasks: { [job.name]: { data: job, eager: this.#isEager } },
     });
     return {
-      handle: async ({ data }, { state: before = EMPTY, signal }) => {
+      handle: async ({ data }, { state: before = EMPTY, signal, isUncertain }) => {
         const job = data as Job;
+        if (this.#calls.some((call) => call.data.id === job.id)) {
+          reached.add('start again');
+          this.#check(this.#isEager && isUncertain === true, `E196: ${job.id} comes again after its task has begun`);
+        }
         await clock.wait(Math.floor(this.#chance() * 40), signal);
         const state = { ...before, events: [...before.events, job.id] };
         return job.kind === 'abort' ? { state, tasks: { [job.name]: null } } : start(state, job);
@@ -159,10 +169,11 @@ class World {
     const { signal, attempt, checkpoint } = context;
     const { id, kind } = task.data;
     this.#checkStart(task, context);
-    const call: Call = { ...task, life: this.#life, abortedMs: null, returnedMs: null };
+    const call: Call = { ...task, life: this.#life, isEarly: false, abortedMs: null, returnedMs: null };
     const number = this.#calls.push(call) - 1;
     signal.addEventListener('abort', () => (call.abortedMs = clock.now()));
     try {
+      if (this.#isEager) call.isEarly = await this.#isEarly(task);
       if (kind === 'slow' || kind === 'flaky') await checkpoint(number).then(() => this.#checkpoints.set(id, number));
       const ms = kind === 'hanging' && attempt === 1 ? 3 * TIMEOUT_MS : this.#chance() * (kind === 'quick' ? 20 : 1500);
       await clock.wait(Math.floor(ms), kind === 'deaf' || kind === 'hanging' ? NEVER : signal);
@@ -172,6 +183,14 @@ class World {
     } finally {
       call.returnedMs = clock.now();
     }
+  }
+
+  async #isEarly({ key, data: { id } }: Task<Job>): Promise<boolean> {
+    const { started } = ((await this.#rig.pipelines.keysOf('p').stateOf(key)) ?? EMPTY) as Ledger;
+    if (started.includes(id)) return false;
+    reached.add('early');
+    this.#check(this.#calls.filter(({ data }) => data.id === id).length === 1, `E196: ${id} begins early again`);
+    return true;
   }
 
   #checkStart({ key, name, data: job }: Task<Job>, { id, state = EMPTY, resumed = -1 }: TaskContext<Ledger>): void {
@@ -218,7 +237,10 @@ class World {
     const missing = this.#sent.find(
       (one) => one.key === key && one.atMs < (call?.returnedMs ?? 0) && !events.includes(one.id),
     );
-    this.#check(missing === undefined, `E191: the outcome of ${job.id} overtook event ${missing?.id}`);
+    this.#check(
+      missing === undefined || call?.isEarly === true,
+      `E191: the outcome of ${job.id} overtook event ${missing?.id}`,
+    );
   }
 
   /** The calls of this process that the runtime still has to wait for. */
@@ -234,7 +256,10 @@ class World {
     const job: Job = { id: String(this.#sent.length), name, kind };
     const key = this.#pick(this.#keys);
     this.#sent.push({ ...job, key, atMs: this.#rig.clock.now() });
-    await this.#rig.publish([`${job.id}:${key}`], { data: job, priority: 1 + (this.#sent.length % 3) });
+    await this.#rig.publish([`${job.id}:${key}`], {
+      data: job,
+      priority: this.#isEager && this.#sent.length % 4 > 0 ? 3 : 1 + (this.#sent.length % 3),
+    });
   }
 
   async #disturb(): Promise<void> {
@@ -309,7 +334,7 @@ class World {
 t('each task starts after its commit, never runs twice at once, and has one outcome, in its place', async () => {
   const seeds = seedsToPlay(4);
   for (const seed of seeds) {
-    await new World(seed).play();
+    await new World(seed, 'stored first').play();
     await PathRig.closeAll();
   }
   const wanted = ['result', 'cancelled', 'failing', 'resumed', 'refused write', 'redrive', 'erase', 'damage'];
@@ -318,6 +343,15 @@ t('each task starts after its commit, never runs twice at once, and has one outc
       wanted.filter((what) => !reached.has(what)),
       [],
     );
+});
+
+t('the same holds for eager tasks, which begin early only once, and then make their events uncertain', async () => {
+  const seeds = seedsToPlay(5);
+  for (const seed of seeds) {
+    await new World(seed, 'eager').play();
+    await PathRig.closeAll();
+  }
+  if (seeds.length >= 4) assert.equal([reached.has('early'), reached.has('start again')], [true, true]);
 });
 
 t.run();

@@ -13,6 +13,7 @@ import { ModelSubscription } from '../../runtime/app/testing/model-topic.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
 import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
+import type { EagerSeams } from '../../runtime/events/pipeline/key-features/tasks/eager-starts.ts';
 import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
 import { assert } from './suite.ts';
 
@@ -104,12 +105,19 @@ export class PathRig<State = unknown> {
     this.#lives += 1;
     const log = { info: () => {}, warn: (text: string) => void this.lines.push(text) };
     const eventLog = new MemoryEventLog(znodes, clock, log);
+    const seams: EagerSeams = {
+      clock,
+      random: seededChance(this.#lives),
+      log,
+      startTimer: (ms, ring) => clock.startTimer(ms, ring),
+      holdsCommits: true,
+    };
     this.#pipelines = await startPipelines({
       ...(await this.#config()),
       znodes,
       eventLog: { reader: (name) => eventLog.reader(name), topic: (...asked) => this.#watch(eventLog.topic(...asked)) },
       localTopics: eventLog.localTopics(),
-      seams: { clock, random: seededChance(this.#lives), log, startTimer: (ms, ring) => clock.startTimer(ms, ring) },
+      seams,
       onPublished: (topic, events) => void (topic === 'in' && this.published.push(...events)),
     });
     await clock.advance(0);

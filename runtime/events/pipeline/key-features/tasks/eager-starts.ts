@@ -11,7 +11,7 @@
 
 import { type ReadyEntry, rankOf } from '../../../../../core/events/tasks/task-index.ts';
 import type { StoredTask, TaskChange } from '../../../../../core/events/tasks/task-record.ts';
-import type { Clock } from '../../../../../core/hooks/steps.ts';
+import type { Seams } from '../../../shared/seams.ts';
 import { addressOf, type Commit, type CommitPart, type HeldCommits } from '../../event-path/commit/commit.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
 
@@ -32,11 +32,16 @@ interface HeldStart {
   untilMs: number;
 }
 
+export interface EagerSeams extends Seams {
+  /** Lets tasks begin early on a virtual clock too. Their starts are then committed only once the test lets time pass. */
+  readonly holdsCommits?: boolean;
+}
+
 interface EagerStartsOptions {
   readonly intake: TaskIntake;
   readonly records: TaskRecords;
   readonly commits: HeldCommits;
-  readonly clock: Clock;
+  readonly seams: EagerSeams;
   readonly slots: () => { readonly all: number; readonly free: number };
   readonly isRunning: (ref: string) => boolean;
 }
@@ -82,16 +87,16 @@ export class EagerStarts implements CommitPart {
       this.#storedWaiting.add(commit);
       return false;
     }
-    const { slots, clock } = this.#options;
+    const { slots, seams } = this.#options;
     if (this.#waiting.size === 0 && slots().free > 0)
-      this.#waitUntilMs = Math.max(this.#waitUntilMs, clock.elapsedMs() + this.#holdMs);
+      this.#waitUntilMs = Math.max(this.#waitUntilMs, seams.clock.elapsedMs() + this.#holdMs);
     this.#waiting.set(task.key, { commit, task, untilMs: Infinity });
     return true;
   }
 
   /** Null unless the result starts one eager task, and has no effect that the task could miss or that others could refuse. */
   #eagerTaskOf(commit: Commit): StoredTask | null {
-    const { intake, records, clock } = this.#options;
+    const { intake, records, seams } = this.#options;
     const { tasks = [], znodes, events: emitted, entries } = commit.result;
     const [change, event] = [tasks[0], commit.events[0]];
     if (tasks.length !== 1 || !change?.isEager || change.task === null || commit.type !== 'handled') return null;
@@ -99,8 +104,11 @@ export class EagerStarts implements CommitPart {
     // Only an event comes again after a crash, and says that its task may have run.
     if (!event?.kind.isPublished || event.delivery.isUncertain || event.status !== 'committing') return null;
     // A process that has lost a partition learns that from its commit. In a test topology, no hold would end by itself.
-    if (intake.store.isShared || clock.isVirtual) return null;
+    if (intake.store.isShared || (seams.clock.isVirtual && !seams.holdsCommits)) return null;
     const task = records.firstTask(addressOf(commit.events), change.name, change.task);
+    // Otherwise it may abort an earlier task of its name, which must not start meanwhile.
+    const isFirst = () => intake.scheduler.isAlone(event) && records.lastRefOf(task.key, task.name) === undefined;
+    if (intake.store.mirror.attempt(isFirst) !== true) return null;
     return this.#waiting.size === 0 || !needsSorting(task, intake) ? task : null;
   }
 
@@ -111,11 +119,10 @@ export class EagerStarts implements CommitPart {
     return this.#options.intake.settings.fairness?.perTenant || stored.at < rankOf(task) ? null : task;
   }
 
-  /** Whether its key has no other event, which might replace or cancel it, and no earlier task of its name. */
-  isAlone({ key, name }: StoredTask): boolean {
-    const { intake, records } = this.#options;
+  /** Whether its key still has no other event, which might replace or cancel it. */
+  isAlone({ key }: StoredTask): boolean {
     const event = this.#waiting.get(key)?.commit.events[0];
-    return event !== undefined && intake.scheduler.isAlone(event) && records.lastRefOf(key, name) === undefined;
+    return event !== undefined && this.#options.intake.scheduler.isAlone(event);
   }
 
   /** Whether it would overtake a task that is on its way to the store. */

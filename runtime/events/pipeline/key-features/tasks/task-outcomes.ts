@@ -5,6 +5,7 @@
  * A fresh outcome is held in memory for a few milliseconds. If `onTask` has returned by then, the outcome needs no commit of its own.
  */
 
+import { queueOf } from '../../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent, Status } from '../../../../../core/events/scheduling/pending-event.ts';
 import type { TaskVerdict } from '../../../../../core/events/scheduling/task-retry.ts';
 import {
@@ -32,7 +33,7 @@ const AGAIN_MS = 1000;
 /** With so many outcomes uncommitted, or once their results fill the memory budget, no task starts. */
 const HELD_MAX = 1024;
 const USEFUL_BYTES = 32 << 20;
-const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'queued', 'running'];
+const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
 /** While so many wait for `onTask`, no task starts. Otherwise instant tasks would outrun them, and each would need a commit of its own. */
 const BEHIND_MAX = 32;
 
@@ -125,9 +126,9 @@ export class TaskOutcomes implements CommitPart {
   commitHeld(elapsedMs: number, mayStart: boolean): void {
     this.nextMs = Infinity;
     for (const held of this.#unsent) {
-      const status = held.pending?.status;
-      if (status === 'committing') continue;
-      const mayWait = status === undefined || (mayStart && ON_ITS_WAY.includes(status));
+      const { pending } = held;
+      if (pending?.status === 'committing') continue;
+      const mayWait = pending === null || (mayStart && isOnItsWay(pending));
       if (mayWait && elapsedMs < held.commitAtMs) this.nextMs = Math.min(this.nextMs, held.commitAtMs);
       else this.#commit(held);
     }
@@ -207,6 +208,13 @@ export class TaskOutcomes implements CommitPart {
       this.#unsent.add(Object.assign(held, { pending: null, commitAtMs: clock.elapsedMs() + AGAIN_MS }));
     });
   }
+}
+
+/** A queue with other work may move to the index. An outcome is committed before that, or its place there could outlive it. */
+function isOnItsWay(outcome: PendingEvent): boolean {
+  if (outcome.status !== 'queued') return ON_ITS_WAY.includes(outcome.status);
+  const { cursor, mayHaveGap } = queueOf(outcome);
+  return cursor === outcome && outcome.next === null && !mayHaveGap;
 }
 
 /** It goes to the handler's thread, so it has only what `onTask` needs. */

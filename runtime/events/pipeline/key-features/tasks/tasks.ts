@@ -104,7 +104,7 @@ export class Tasks implements LeavingTasks {
     const records = new TaskRecords(intake, commits, new StreamWriter(intake, options.hasStreamReader));
     const { clock } = seams;
     const isRunning = (ref: string): boolean => this.attempts.startOf(ref) !== undefined;
-    const eager = new EagerStarts({ intake, records, commits, clock, isRunning, slots: () => queue.slots });
+    const eager = new EagerStarts({ intake, records, commits, seams, isRunning, slots: () => queue.slots });
     const outcomes = new TaskOutcomes({ ...options, records, clock, isStartHeld: (task) => eager.isHeld(task) });
     const queue: TaskQueue = new TaskQueue({
       ...sent.options,

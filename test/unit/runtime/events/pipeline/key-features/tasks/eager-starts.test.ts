@@ -36,8 +36,6 @@ async function withEagerTasks(run: Run, options: Partial<PathOptions<string>> = 
       }),
     }),
   });
-  // The runtime starts nothing early in a test topology.
-  Object.defineProperty(rig.clock, 'isVirtual', { value: false });
   await rig.restart();
   const records = async () => (await new MemoryEventLog(rig.znodes, rig.clock).localTopics().endsOf('p.state'))[0];
   const stateOf = (key: string): Promise<unknown> => rig.pipelines.keysOf('p').stateOf(key);
@@ -176,16 +174,16 @@ for (const [limit, { settings, ...more }] of Object.entries(LIMITS)) {
 }
 
 t('no eager task begins while tasks are paused, or while another event of its key is queued', async () => {
-  const { rig, clock, starts, stateOf } = await withEagerTasks(instant);
+  const { rig, clock, starts, stateOf } = await withEagerTasks(lasting(20));
   await rig.pipelines.publish('in', [
     { type: 'job', partitionkey: 'a' },
     { type: 'cancel', partitionkey: 'a' },
   ]);
   await clock.advance(100);
-  assert.equal([starts.includes('a!'), await stateOf('a')], [false, 'cancelled']);
+  assert.equal([starts.includes('a!'), String(await stateOf('a')).startsWith('cancelled')], [false, true]);
   await rig.pipelines.pause('p', { only: 'tasks' });
   await rig.publish(['b']);
-  assert.equal([starts, await stateOf('b')], [[], 'started b']);
+  assert.equal([starts.some((key) => key.startsWith('b')), await stateOf('b')], [false, 'started b']);
 });
 
 t('a cancel aborts an eager task within its hold, and a new start replaces it', async () => {
@@ -196,6 +194,15 @@ t('a cancel aborts an eager task within its hold, and a new start replaces it', 
   assert.is(await stateOf('a'), 'cancelled?');
   await clock.advance(100);
   assert.equal([starts, await stateOf('b')], [['a!', 'b!', 'b'], 'done']);
+});
+
+t('a start that replaces a waiting task is not held, so that task never begins', async () => {
+  const { rig, clock, starts } = await withEagerTasks(lasting(10), { settings: { concurrency: 1 } });
+  await rig.publish(['busy']);
+  await rig.publish(['1:a'], { data: { eager: false } });
+  await rig.publish(['2:a']);
+  await clock.advance(100);
+  assert.equal(starts, ['busy!', 'a']);
 });
 
 t('an erase aborts an eager task within its hold, and leaves nothing', async () => {
