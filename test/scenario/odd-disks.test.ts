@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import { defineApp, type JoinedRuntime, joinRuntime } from 'threadkeeper';
 import { defineJob, runsOf } from 'threadkeeper/workflow';
-import { commitRun } from '../../runtime/app/backup/folder.ts';
+import { requireOwnFolders } from '../../runtime/app/backup/own-folders.ts';
 import { lookAtDirectory } from '../../runtime/app/cli/doctor.ts';
 import { judgeDirectory, judgeDisk } from '../../runtime/app/cli/doctor-findings.ts';
 import { openPipelineStore } from '../../runtime/events/pipeline/base/state/store-folders.ts';
@@ -102,9 +102,10 @@ t('where names ignore case, pipelines on Kafka get a store each', async () => {
 
 t('where names ignore case, a backup with two such topics is neither restored nor copied', () => {
   endings.push(ignoreCase(dataDir));
-  const files = ['events/a/0/0.log', 'events/A/1/0.log'].map((path) => ({ path, bytes: 0, stamp: '', keptBytes: 0 }));
-  const manifest = { origin: '', time: '', zxid: '', files, endOffsets: {}, topicIds: {} };
-  assert.throws(() => commitRun(dataDir, manifest), /events\/a and events\/A.*ignores case/);
+  assert.throws(
+    () => requireOwnFolders(dataDir, ['events/a/0/0.log', 'events/A/1/0.log']),
+    /events\/a and events\/A.*ignores case/,
+  );
 });
 
 t('free space is counted in fragments, also where Node.js does not report their size', () => {

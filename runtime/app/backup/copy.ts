@@ -30,6 +30,7 @@ import {
   sizeOf,
 } from './folder.ts';
 import type { BackupPoint, MomentFile } from './moment.ts';
+import { requireOwnFolders } from './own-folders.ts';
 
 /** Files that are copied at the same time: most are small, and wait for their sync. */
 const FILES_AT_ONCE = 4;
@@ -86,6 +87,10 @@ export class BackupRun {
       throw new BackupError(`${folder} holds the backup of another data directory, from ${before.time}: ${advice}`);
     }
     if (before !== null) checkContinues(before, moment);
+    requireOwnFolders(
+      folder,
+      moment.files.map(({ path }) => path),
+    );
     const known = new Map(before?.files.map((file) => [file.path, file]));
     const sources = sourcesOf(moment).map((source) => ({
       ...source,

@@ -17,7 +17,6 @@ import { lockDirectory } from '../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem, readFully, replaceFile, writeFully } from '../../ensemble/storage/file-system.ts';
 import { wallMs } from '../../kit/clock.ts';
-import { ignoresCase } from '../../kit/disk-traits.ts';
 
 export const MANIFEST_FILE = 'threadkeeper.backup';
 export const PARTIAL_FOLDER = 'backup.partial';
@@ -69,9 +68,8 @@ export function piecePath(folder: string, path: string, keptBytes: number): stri
   return join(folder, PARTIAL_FOLDER, `${createHash('sha256').update(path).digest('hex')}.${keptBytes}`);
 }
 
-/** Makes the new backup count. Its pieces must be synced, and the folder locked. @throws BackupError */
+/** Makes the new backup count. Its pieces must be synced, and the folder locked. */
 export function commitRun(folder: string, manifest: Manifest): void {
-  requireOwnFolders(folder, manifest);
   const partial = join(folder, PARTIAL_FOLDER);
   nodeFileSystem.syncDirectorySync(folder);
   nodeFileSystem.syncDirectorySync(partial);
@@ -80,19 +78,6 @@ export function commitRun(folder: string, manifest: Manifest): void {
     join(partial, NEXT_MANIFEST),
     Buffer.from(JSON.stringify({ version: VERSION, ...manifest })),
   );
-}
-
-/** The files of two topics whose names differ only in case would overwrite each other. */
-function requireOwnFolders(folder: string, { files }: Manifest): void {
-  const seen = new Map<string, string>();
-  for (const topic of new Set(files.map(({ path }) => path.split('/', 2).join('/')))) {
-    const twin = seen.get(topic.toLowerCase());
-    if (twin !== undefined && ignoresCase(folder))
-      throw new BackupError(
-        `the data has ${twin} and ${topic}, but the disk of ${folder} ignores case: use another disk`,
-      );
-    seen.set(topic.toLowerCase(), topic);
-  }
 }
 
 /** Moves the pieces of a committed run into place, if there is one. The folder must be locked. Yields after each file. */

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { commitRun, finishRun, type Manifest, PARTIAL_FOLDER, piecePath } from '../folder.ts';
+import { requireOwnFolders } from '../own-folders.ts';
 import { forEachAtOnce, type Location } from './location.ts';
 import { type Contents, readMoments, readObject, sizeOfFile, timeOf } from './moments.ts';
 
@@ -34,6 +35,7 @@ export async function download({
   if (moment === undefined) return;
   await fs.rm(join(folder, PARTIAL_FOLDER), { recursive: true, force: true });
   nodeFileSystem.makeDirectory(join(folder, PARTIAL_FOLDER), 0o700);
+  requireOwnFolders(folder, [...moment.files.keys()]);
   const files = [...moment.files].map(([path, file]) => ({
     ...file,
     paths: [path, ...file.copies],
