@@ -1,6 +1,6 @@
 /** `consume`, and the stop of `consumer`, in each role. The Kafka broker is another runtime's Kafka port. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { bufferCount, concatMap, firstValueFrom, retry, take, tap, toArray } from 'rxjs';
 import { defineApp, joinRuntime, type Runtime, start } from 'threadkeeper';
 import { eventually } from '../support/eventually.ts';
@@ -10,7 +10,7 @@ import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temp
 
 const t = suite('scenario/consume');
 
-type Reader = Pick<Runtime, 'consume' | 'consumer' | 'publish' | 'stop'>;
+type Reader = Pick<Runtime, 'consume' | 'consumer' | 'lock' | 'publish' | 'stop'>;
 
 let folder: TemporaryDirectory;
 let broker: Runtime;
@@ -254,5 +254,23 @@ t("a retry after the app's stop completes, so that the process can end", async (
   const failing$ = app.consume(topic, { group: 'g' }, () => Promise.reject(new Error('away')));
   assert.equal(await firstValueFrom(failing$.pipe(retry({ delay: () => app.stop() }), take(1), toArray())), []);
 });
+
+for (const role of ['start', 'an app', 'a guest'])
+  t(`with ${role}, a stop that ends the locks of consume's work completes it, and keeps those events`, async () => {
+    const open = await ROLES[role]?.();
+    assert.ok(open);
+    const reader = await open();
+    await reader.publish(topic, orders(2));
+    const counts = { asked: 0, held: 0 };
+    const work = () => {
+      counts.asked += 1;
+      return reader.lock('/lock', ({ signal }) => pause(600_000, ++counts.held, { signal }));
+    };
+    const ended = reader.consume(topic, { group: 'g', concurrency: 2 }, work).forEach(() => {});
+    await eventually(() => counts.asked === 2 && counts.held === 1);
+    assert.equal(await Promise.all([reader.stop(), ended]), [true, undefined]);
+    assert.match(warnings.join('\n'), /consumer g .* has failed at the event at .*: the app is stopping/);
+    assert.equal(await restOf(await open()), [0, 1]);
+  });
 
 t.run();

@@ -2,9 +2,11 @@
 
 import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { firstValueFrom } from 'rxjs';
 import { defineHandler } from '../../core/hooks/index.ts';
+import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { connectRuntime } from '../../runtime/app/client.ts';
 import { type App, type AppConfiguration, defineApp, joinRuntime, type Runtime } from '../../runtime/app/index.ts';
 import { HISTORY_PATH } from '../../runtime/app/live-config/config-history.ts';
@@ -260,6 +262,22 @@ t('a handler that a stop waits for can still take a lock and set a value', async
   const reply = own.request('late', { type: 'work' });
   await eventually(() => isInside);
   assert.equal([await own.stop(), await reply], [true, 'false']);
+});
+
+t("a job whose lock a stop aborts uses no attempt, also if the work rejects with Node.js's AbortError", async () => {
+  let holds = 0;
+  const report = defineJob({
+    name: 'report',
+    retry: { attempts: 1 },
+    run: (): Promise<string> =>
+      worker.lock('/lock', ({ signal }) => pause(++holds === 1 ? 600_000 : 0, 'written', { signal })),
+  });
+  const worker = app({ handlers: [report], config: { ensemble: { ...BASE, dataDir: newDataDir() } } });
+  await runsOf(worker, report).start(null, { key: 'may' });
+  await eventually(() => holds === 1);
+  await worker.stop();
+  await worker.start();
+  assert.is(await runsOf(worker, report).result('may'), 'written');
 });
 
 t('a lock whose znode is removed aborts, and the next call of that process waits for its work', async () => {

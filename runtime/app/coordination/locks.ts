@@ -8,6 +8,7 @@
  */
 
 import { messageOf } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { type FencingToken, HoldLostError } from '../../client/recipes/hold.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
@@ -77,8 +78,10 @@ export class Locks {
     if (!isHeld)
       throw turn.signal.reason ?? new HoldLostError(stopping.aborted ? 'CLOSED' : 'SESSION_IN_DOUBT', turn.token.path);
     await releasing;
-    if (outcome.status === 'rejected') throw outcome.reason;
-    return outcome.value;
+    if (outcome.status === 'fulfilled') return outcome.value;
+    // Node.js's own functions wrap a signal's reason. Only the stop's reason tells a handler to use no attempt.
+    const { name, cause } = propertiesOf(outcome.reason);
+    throw stopping.aborted && name === 'AbortError' && cause === stopping.reason ? cause : outcome.reason;
   }
 
   /** Waits for the running work, and then releases what is left. @returns false if something was left */

@@ -273,6 +273,8 @@ export class JoinedRuntime extends RemoteRuntime {
   async #stop(): Promise<boolean> {
     const succession = this.#succession;
     succession.leave();
+    // Before the locks end, so that a consumer whose work has one knows why.
+    void this.consumers.finish('work');
     const interrupting = this.coordination.interrupt();
     await this.#succeeding;
     const finishing = [this.closeConsumers(), interrupting];

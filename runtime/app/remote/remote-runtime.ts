@@ -277,6 +277,8 @@ export class RemoteRuntime extends CoordinatedOperations {
    * Idempotent.
    */
   async close(): Promise<void> {
+    // Before the locks end, so that a consumer whose work has one knows why.
+    void this.consumers.finish('work');
     const interrupting = this.coordination.interrupt();
     await this.#publishes.after(() => Promise.allSettled([...this.#publishing, this.closeConsumers()]));
     await interrupting;

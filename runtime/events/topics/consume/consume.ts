@@ -13,7 +13,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { WorkQueue } from '../../../../core/events/groups/work-queue.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { EventDataError, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
-import { messageOf } from '../../../../core/kit/errors.ts';
+import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { isObservable, Observable } from '../../../kit/rxjs.ts';
 import { Acks } from './acks.ts';
@@ -90,7 +90,9 @@ class Membership implements OpenConsumer {
     );
     this.#ended = this.#run(others, subscriber).then(
       () => subscriber.complete(),
-      (error: unknown) => subscriber.error(error),
+      // The stop has caused it, for example by ending a lock. It is logged, and must not end a host that has no error callback.
+      (error: unknown) =>
+        host.consumers.isEnding && hasCode(error, 'CLOSED') ? subscriber.complete() : subscriber.error(error),
     );
     host.consumers.add(this, this.#ended);
   }
