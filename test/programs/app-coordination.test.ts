@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../support/eventually.ts';
+import { findFreePortRun } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -88,6 +89,26 @@ t('a host that handles SIGTERM stops leading at once, keeps its lock, and ends b
   assert.is(app.stdout, 'false\ntrue\nfalse\naborted false\n');
 });
 
+t('a remote app whose host handles SIGTERM stops leading and consuming at once', async () => {
+  const ui = { port: await findFreePortRun(1), password: 'secret' };
+  const app = run(`const ui = ${JSON.stringify(ui)};
+    const config = { ensemble: { ui }, topics: { orders: { propagator: 'log' } } };
+    const worker = defineApp({ config, signals: false });
+    await worker.start();
+    const app = defineApp({ remote: { url: 'http://127.0.0.1:' + ui.port, password: ui.password } });
+    process.on('SIGTERM', () => {});
+    await app.publish('orders', { type: 'order' });
+    let consuming;
+    await new Promise((work) => (consuming = app.consume('orders', { group: 'g' }, work).forEach(() => {})));
+    await app.leader('/leader').forEach((isLeader) => isLeader && process.kill(process.pid, 'SIGTERM'));
+    await consuming;
+    console.log(await app.lock('/lock', () => 'still served'));
+    await app.stop();
+    await worker.stop();`);
+  await eventually(() => app.stdout === 'still served\n');
+  assert.is(await app.ended, 0, app.stderr);
+});
+
 t('a handler on a thread can import its app, and take a lock there', async () => {
   const app = `export const app = defineApp({ handlers: [new URL('./locker.mjs', import.meta.url)] });`;
   writeFileSync(join(cwd, 'app.mjs'), PRELUDE + app);
@@ -104,10 +125,11 @@ t('a handler on a thread can import its app, and take a lock there', async () =>
   assert.is(main.stdout, '{ percent: 5 } { percent: 5 }\n');
 });
 
-t("a watch at the top of a module neither fails a framework's build nor keeps it from ending", async () => {
-  const build = run('defineApp().watch(sale).subscribe();', { NEXT_PHASE: 'phase-production-build' });
-  assert.is(await build.ended, 0, build.stderr);
-  assert.match(build.stderr, 'the app does not run during a build');
-});
+for (const call of ['watch(sale)', "leader('/leader')", "members('/group', { as: 1 })"])
+  t(`${call} at the top of a module neither fails a framework's build nor keeps it from ending`, async () => {
+    const build = run(`defineApp().${call}.subscribe();`, { NEXT_PHASE: 'phase-production-build' });
+    assert.is(await build.ended, 0, build.stderr);
+    assert.match(build.stderr, 'the app does not run during a build');
+  });
 
 t.run();

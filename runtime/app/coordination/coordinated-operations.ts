@@ -4,6 +4,7 @@
  */
 
 import { checkPath, jsonOf, pathOf, type ZnodeDefinition } from '../../../core/hooks/znode-definition.ts';
+import { hasCode, messageOf } from '../../../core/kit/errors.ts';
 import type { ZnodeState } from '../../client/watches/observe.ts';
 import { namedLog } from '../../events/shared/pipeline-log.ts';
 import { withSafeSubscribers } from '../../events/shared/safe-subscribers.ts';
@@ -137,7 +138,7 @@ export abstract class CoordinatedOperations extends Operations {
     checkOwnPath(path);
     return new Observable((subscriber) => {
       subscriber.next(false);
-      if (!subscriber.closed) this.#deferred((one) => one.leader(path)).subscribe(subscriber);
+      if (!subscriber.closed) this.#untilStop(`election ${path}`, (one) => one.leader(path)).subscribe(subscriber);
     });
   }
 
@@ -155,7 +156,7 @@ export abstract class CoordinatedOperations extends Operations {
     checkOwnPath(path);
     const data = as === undefined ? null : jsonOf(as, `the member of ${path}`);
     // The members of a group agree on their data.
-    return this.#deferred((one) => one.members(path, data)) as Observable<readonly Member<Data>[]>;
+    return this.#untilStop(`group ${path}`, (one) => one.members(path, data)) as Observable<readonly Member<Data>[]>;
   }
 
   /** @internal */
@@ -166,6 +167,19 @@ export abstract class CoordinatedOperations extends Operations {
 
   #deferred<Item>(create: (coordinator: Coordinator) => Observable<Item>): Observable<Item> {
     return observeLater(() => this.coordinator(), create);
+  }
+
+  /** Completes if the app does not run, as it does at a stop. An error would fail a framework's build, and `retry` would never end. */
+  #untilStop<Item>(subject: string, create: (coordinator: Coordinator) => Observable<Item>): Observable<Item> {
+    return new Observable((subscriber) => {
+      const error = (cause: unknown): void => {
+        if (!hasCode(cause, 'CLOSED')) return subscriber.error(cause);
+        this.seams.log.warn(`this process takes no part in ${subject}: ${messageOf(cause)}`);
+        subscriber.complete();
+      };
+      const next = (item: Item): void => subscriber.next(item);
+      return this.#deferred(create).subscribe({ next, error, complete: () => subscriber.complete() });
+    });
   }
 }
 

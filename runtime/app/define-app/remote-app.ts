@@ -89,13 +89,22 @@ class RemoteApp implements AppHost {
     return finished.every(Boolean);
   }
 
+  /** The host is shutting down. Its calls are still served, and other processes take over what it would go on doing. */
+  #windDown(): void {
+    void this.#client?.consumers.finish('work');
+    this.#client?.coordination.resign();
+  }
+
   #open(): WorkerClient {
     const { remote, connectTimeoutMs, signals } = this.#options;
     const log = this.#log;
     if (this.#client === null) {
       this.#client = new WorkerClient(linkTo(remote?.url ?? '', { ...remote, connectTimeoutMs, log }), log);
       if (signals !== false)
-        this.#offSignals = onStopSignal({ windDown() {}, stop: async () => void (await this.stop()) });
+        this.#offSignals = onStopSignal({
+          windDown: () => this.#windDown(),
+          stop: async () => void (await this.stop()),
+        });
     }
     // Also without `start`: only after a read can the link tell the worker's stop from a crash.
     if (this.#hello === null) {
