@@ -1,6 +1,7 @@
 /** What a handle reads of a job's key. It applies the unhandled events by the same table as the worker will. */
 
 import type { CurrentKey, Delivery, TaskStage } from '../../core/hooks/index.ts';
+import { lostOutcome } from '../runs/outcomes.ts';
 import type { RunReader } from '../runs/reader.ts';
 import type { RunPhase, WorkflowRun } from '../runs/run-state.ts';
 import { apply } from './apply.ts';
@@ -9,7 +10,7 @@ import { loadViewed } from './load.ts';
 import { isRetried } from './phases.ts';
 import { type JobRecord, TASKS } from './record.ts';
 import { outcomeOf } from './replies.ts';
-import { latestRun, runOfStart } from './starts.ts';
+import { knowsAllStarts, latestRun, runOfStart } from './starts.ts';
 import type { Rules } from './turn.ts';
 import { show } from './view.ts';
 
@@ -26,6 +27,8 @@ export function readerOf(rules: Rules): RunReader {
     outcomeOf(key, { run, start }) {
       const record = committedRecord(rules, key);
       const wanted = run ?? (record && start && runOfStart(record, start));
+      // The start was dropped on its way, for example by `runtime.cancel`. The key's job belongs to another one.
+      if (wanted === undefined && record && start && knowsAllStarts(record)) return lostOutcome(0);
       return outcomeOf(record, wanted) ?? wanted ?? (record === undefined ? 0 : latestRun(record));
     },
   };

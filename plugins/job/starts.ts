@@ -153,6 +153,11 @@ export function runOfStart(
   return starts?.findLast(([known, atMs]) => known === identity && atMs > sinceMs)?.[2];
 }
 
+/** Whether the key has certainly never got a start that `runOfStart` does not find. */
+export function knowsAllStarts({ starts = [], refusal }: JobRecord): boolean {
+  return starts.length < STARTS_MAX && refusal === undefined;
+}
+
 /** A start that the key has had before begins nothing, and its caller waits for the same job. @returns whether it is such a start */
 export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
   const { record, nowMs, rules } = turn;

@@ -23,7 +23,7 @@ export interface RunReader {
   readonly cancelOn?: string | undefined;
   /** The run with its `phase`, as it will be once these events are handled. It shows an end only if that is certain. */
   current(key: CurrentKey, events: readonly Delivery[]): WorkflowRun | undefined;
-  /** From what is committed. A start that the key does not know counts as its latest. @returns only the number of a replaced run */
+  /** From what is committed. A start that the key may have forgotten counts as its latest. @returns only the number of a replaced run */
   outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
 }
 

@@ -198,6 +198,20 @@ for (const [kind, definition] of Object.entries({ job, workflow: flow })) {
     });
 }
 
+t("a caller whose start is dropped before it is handled does not get the result of the key's earlier job", async () => {
+  const runs = await open(job);
+  await runs.start('first', k);
+  await runs.result('k');
+  await topology.pause('w');
+  await runs.start('second', k);
+  const dropping = topology.clock.wait(MINUTE, new AbortController().signal).then(async () => {
+    await topology.cancel('w', k);
+    await topology.resume('w');
+  });
+  const [found] = await Promise.all([failure(runs.result('k')), dropping]);
+  assert.match(found, /RequestError.*its start was cancelled/);
+});
+
 t("a job's cancel that is not read ends its result and its stream at once", async () => {
   const runs = await open(job);
   await topology.pause('w');
