@@ -14,7 +14,8 @@ export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: 
   });
   if (task === null) {
     const ref = firstRef(key, name);
-    return attempts.startOf(ref) !== undefined || outcomes.has(ref) ? 'running' : 'waiting';
+    if (attempts.startOf(ref) !== undefined || outcomes.has(ref)) return 'running';
+    return attempts.isBusy(ref) ? 'begun' : 'waiting';
   }
   if (task.status === 'blocked') return 'waiting';
   // A call that an earlier handler has left behind may still run.

@@ -1,9 +1,11 @@
 import { NonRetryableError } from '../../../../../../../core/events/results/failure.ts';
+import type { TaskAccess } from '../../../../../../../core/hooks/index.ts';
 import type { Clock } from '../../../../../../../core/hooks/steps.ts';
 import type { TaskContext, TaskSetting } from '../../../../../../../core/hooks/tasks.ts';
 import { MemoryEventLog } from '../../../../../../../runtime/app/testing/memory-event-log.ts';
 import { type PathOptions, PathRig } from '../../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
+import { unchecked } from '../../../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/pipeline/tasks, eager');
 const NEVER = new AbortController().signal;
@@ -16,11 +18,14 @@ type Run = (context: TaskContext & { readonly clock: Clock; readonly key: string
  */
 async function withEagerTasks(run: Run, options: Partial<PathOptions<string>> = {}) {
   const [starts, uncertain]: [string[], string[]] = [[], []];
+  let stage = (): unknown => undefined;
   const rig: PathRig<string> = new PathRig<string>({
     declares: { tasks: true },
     ...options,
     handler: (clock) => ({
-      handle({ type, id, data }, { isUncertain, replyLater }) {
+      handle({ type, id, data }, call) {
+        const { isUncertain, replyLater } = call;
+        stage = () => unchecked<TaskAccess>(call).stageOf('job');
         if (isUncertain) uncertain.push(id);
         if (type === 'cancel') return { tasks: { job: null } };
         const { more, ...setting } = (data ?? {}) as TaskSetting & { more?: object };
@@ -39,7 +44,7 @@ async function withEagerTasks(run: Run, options: Partial<PathOptions<string>> = 
   await rig.restart();
   const records = async () => (await new MemoryEventLog(rig.znodes, rig.clock).localTopics().endsOf('p.state'))[0];
   const stateOf = (key: string): Promise<unknown> => rig.pipelines.keysOf('p').stateOf(key);
-  return { rig, clock: rig.clock, starts, uncertain, records, stateOf };
+  return { rig, clock: rig.clock, starts, uncertain, records, stateOf, stage: () => stage() };
 }
 
 const keys = (count: number): string[] => Array.from({ length: count }, (_, n) => `k${n}`);
@@ -106,6 +111,16 @@ for (const [what, run] of Object.entries(STORED_AT_ONCE)) {
     assert.equal([await stateOf('a'), starts], ['undefined', what === 'throws' ? ['a!', 'a'] : ['a!']]);
   });
 }
+
+t('an eager task whose first attempt has failed counts as begun, also before its start is committed', async () => {
+  const run: Run = ({ clock }) => clock.wait(5, NEVER).then(() => Promise.reject(new Error('once')));
+  const { rig, clock, starts, stage } = await withEagerTasks(run);
+  await rig.publish(['a']);
+  rig.isDead = true;
+  await clock.advance(10);
+  assert.equal([starts, await stage()], [['a!'], 'begun']);
+  rig.isDead = false;
+});
 
 t('an eager task that fails for good has its outcome in the same commit', async () => {
   const { rig, stateOf } = await withEagerTasks(() => Promise.reject(new NonRetryableError('no')));
