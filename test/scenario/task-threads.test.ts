@@ -8,7 +8,7 @@ import type { Plugin } from '../../core/hooks/index.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { blockFor, narrow, steps, wide } from '../support/plugins/thread-work.ts';
+import { blockFor, narrow, single, steps, wide } from '../support/plugins/thread-work.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -60,6 +60,23 @@ t('a thread that was blocked gets work again, and every job runs in its first at
     threads.add(await jobs.result(`later-${n}`));
   }
   assert.is(running.pipelines.status().pipelines[0]?.tasks?.retried, 0);
+});
+
+t('a job that has a slot and waits for its blocked thread never begins after its cancel', async () => {
+  const running = await startWith(single);
+  const jobs = runsOf(running, single);
+  await jobs.pause();
+  await jobs.start({ block }, { key: 'long' });
+  for (const key of ['unwanted', 'wanted']) await jobs.start(null, { key });
+  await running.catchUp('single');
+  await jobs.resume();
+  await eventually(() => existsSync(block));
+  await jobs.cancel('unwanted');
+  const run = await jobs.get('unwanted');
+  rmSync(block);
+  assert.equal([await jobs.result('wanted'), run?.phase], [['long', 'wanted'], 'cancelled']);
+  await running.catchUp('single');
+  assert.is((await jobs.get('unwanted'))?.status, 'cancelled');
 });
 
 t('runs move between threads with their results, past a step that blocks one', async () => {

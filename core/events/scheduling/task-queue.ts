@@ -58,6 +58,10 @@ export class TaskQueue {
     return { all: this.#options.slots, free: this.#options.slots - this.#busy.size };
   }
 
+  hasSlot(key: string): boolean {
+    return this.#busy.has(key);
+  }
+
   /** Applies new limits while tasks run (E322). Call `reset` afterwards. */
   setLimits(changed: Pick<TaskQueueOptions, 'slots' | 'limits'>, elapsedMs: number): void {
     const { perTenant } = changed.limits;

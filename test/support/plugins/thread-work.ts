@@ -22,6 +22,19 @@ function work(data: unknown): number {
 export const narrow = defineJob({ name: 'narrow', ...place, concurrency: 1, run: ({ data }) => work(data) });
 export const wide = defineJob({ name: 'wide', ...place, run: ({ data }) => work(data) });
 
+const begun: string[] = [];
+/** Returns the keys whose jobs its only thread has begun. */
+export const single = defineJob({
+  name: 'single',
+  ...place,
+  threads: 1,
+  run({ data }, { key }) {
+    begun.push(key);
+    work(data);
+    return begun;
+  },
+});
+
 /** Each step returns one more than the step before it, so a stale cache would show in the count. */
 export const steps = defineWorkflow({
   name: 'steps',

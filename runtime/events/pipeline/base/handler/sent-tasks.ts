@@ -120,10 +120,11 @@ export class SentTasks {
     }
   }
 
-  /** Takes back the calls that no thread has started, for good. Aborted ones end as usual. @returns the ids of the others */
-  withdraw(): readonly number[] {
-    for (const sent of new Set([...this.#calls.values()].flatMap(({ place }) => place?.sent ?? []))) this.recall(sent);
-    const calls = [...this.#recalled].filter(({ isAborted }) => !isAborted);
+  /** Takes back these keys' calls that no thread has started, for good. Aborted ones end as usual. @returns the ids of the others */
+  withdraw(matches: (key: string) => boolean): readonly number[] {
+    for (const { place, ticket, message } of this.#calls.values())
+      if (place && matches(message.task.key) && isAfter(ticket, place.sent.table.taskGate)) this.recall(place.sent);
+    const calls = [...this.#recalled].filter(({ isAborted, message }) => !isAborted && matches(message.task.key));
     for (const call of calls) {
       this.#recalled.delete(call);
       this.#calls.delete(call.message.callId);

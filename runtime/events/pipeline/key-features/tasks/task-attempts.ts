@@ -388,12 +388,13 @@ export class TaskAttempts {
   }
 
   /** Gives back the slots of attempts that their threads have not started. */
-  recall(): void {
-    for (const callId of this.#options.sent.withdraw()) {
+  recall(matches: (key: string) => boolean): void {
+    for (const callId of this.#options.sent.withdraw(matches)) {
       const attempt = this.#byCall.get(callId);
       if (attempt !== undefined) attempt.isRunning = false;
     }
-    for (const attempt of [...this.#byRef.values()]) if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
+    for (const attempt of [...this.#byRef.values()])
+      if (!attempt.isRunning && matches(attempt.task.key)) this.#abort(attempt, 'interrupted', '');
   }
 
   /** Stops waiting for aborted calls. @param dueMs  before which their tasks neither start again nor end */
@@ -414,7 +415,7 @@ export class TaskAttempts {
     if (started !== undefined && intake.store.isShared && intake.partitionOf(home) === null)
       records.noteRebalance(home, started.load);
     // Records the interruption now, because the process may exit before the call returns.
-    if (cause === 'interrupted' && !attempt.isDetached)
+    if (cause === 'interrupted' && !attempt.isDetached && (attempt.isRunning || started !== undefined))
       this.#update(attempt.task, { started: undefined, isUncertain: attempt.isRunning || attempt.task.isUncertain });
     if (attempt.isRunning) this.#options.sent.abort(attempt.callId, reason);
     else this.#end(attempt, { type: 'interrupted' });

@@ -248,7 +248,7 @@ export class Tasks implements LeavingTasks {
   /** The pipeline is paused. */
   recall(): void {
     this.eager.storeAll();
-    this.attempts.recall();
+    this.attempts.recall(() => true);
     queueMicrotask(this.#options.onChange);
   }
 
@@ -327,13 +327,7 @@ export class Tasks implements LeavingTasks {
     const { wake, outcome } = this.#cursors;
     if (this.#loads !== intake.loads) this.#reset(elapsedMs);
     this.#backoffs.follow(now);
-    const { bars } = this.#options;
-    for (const key of bars.changed) {
-      this.queue.onChanged(key);
-      const refs = intake.store.mirror.read((all) => all.noteNames({ ...keyNoteRange('j', key), limit: Infinity }));
-      for (const ref of refs) this.#freed.add(ref);
-      bars.changed.delete(key);
-    }
+    if (this.#options.bars.changed.size > 0) this.#followBars();
     const callsMs = intake.store.isShared ? this.#followCalls(now, mayEnd) : Infinity;
     for (const ref of this.#freed) {
       this.#follow(this.#records.read(ref));
@@ -362,6 +356,20 @@ export class Tasks implements LeavingTasks {
       ),
     );
     this.#nextMs = Math.min(callsMs, elapsedMs + nextMs - wallMs);
+  }
+
+  #followBars(): void {
+    const { bars, intake } = this.#options;
+    // A task with a slot may wait for its thread for long, behind tasks that block it.
+    const barred = new Set([...bars.changed].filter((key) => this.queue.hasSlot(key) && bars.hasFound(key)));
+    for (const key of barred) this.eager.store(key);
+    if (barred.size > 0) this.attempts.recall((key) => barred.has(key));
+    for (const key of bars.changed) {
+      this.queue.onChanged(key);
+      const refs = intake.store.mirror.read((all) => all.noteNames({ ...keyNoteRange('j', key), limit: Infinity }));
+      for (const ref of refs) this.#freed.add(ref);
+      bars.changed.delete(key);
+    }
   }
 
   /** @returns the elapsed time at which it has more to do */

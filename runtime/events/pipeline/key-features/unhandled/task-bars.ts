@@ -70,15 +70,19 @@ export class TaskBars {
 
   /** Whether the key's tasks have to wait. If so, it comes to `changed` later. Call it inside a step of the store. */
   has(key: string): boolean {
+    if (this.#options.stopsTasks === undefined) return false;
+    const isBarred = this.#lookups.has(key) || this.hasFound(key);
+    if (isBarred) this.#barred.add(key);
+    return isBarred;
+  }
+
+  /** Whether the key certainly has such an event. Call it inside a step of the store. */
+  hasFound(key: string): boolean {
     const { stopsTasks } = this.#options;
     if (stopsTasks === undefined) return false;
     const unread = this.#unread.get(key);
-    const isBarred =
-      this.#lookups.has(key) ||
-      (unread !== undefined && this.unhandled.isUnread(unread)) ||
-      this.unhandled.queuedOf(key).some(({ event }) => stopsTasks(event));
-    if (isBarred) this.#barred.add(key);
-    return isBarred;
+    if (unread !== undefined && this.unhandled.isUnread(unread)) return true;
+    return this.unhandled.queuedOf(key).some(({ event }) => stopsTasks(event));
   }
 
   /** One of the key's events is finished, or was dropped. */
@@ -130,7 +134,8 @@ export class TaskBars {
     const scan = this.#scan(this.unhandled.partitionOf(key)).then(() => {
       if (this.#lookups.get(key) !== scan) return;
       this.#lookups.delete(key);
-      this.onFinished(key);
+      this.#barred.delete(key);
+      this.changed.add(key);
       this.#options.onChange();
     });
     this.#lookups.set(key, scan);
