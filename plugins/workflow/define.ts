@@ -25,7 +25,7 @@ import { RUN_SCHEMA } from '../runs/run-schema.ts';
 import type { FullContext, LiveContext, RunContext, WorkflowContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
 import { readerOf } from './reader.ts';
-import type { Workflow } from './replay.ts';
+import type { Workflow } from './replay/replay.ts';
 import { RUN_VIEW } from './view.ts';
 
 /** A definition whose `run` needs no more than a `FullContext`. */

@@ -20,29 +20,30 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import { skipped } from '../runs/attempts.ts';
-import { COMMANDS, type Conditions, cancelText, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
+import { COMMANDS, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
 import type { WithGet } from '../runs/context.ts';
-import { messageOf, propertiesOf } from '../runs/errors.ts';
+import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
 import { noteRefusal, showsRefusal } from '../runs/refused-start.ts';
 import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
-import { type CachedRun, RunCache } from './cache.ts';
-import { cancelRun, isFailedForNow, retryIfDue } from './commands.ts';
-import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
-import { awaitNewerCode, lookForNewerCode } from './newer-runs.ts';
+import { commandOfEvent, commandOfTimer, obey } from './life/commands.ts';
+import { addEarlyEvent, expireEarlyEvents, keepEvent } from './life/early-events.ts';
+import { awaitNewerCode, lookForNewerCode } from './life/newer-runs.ts';
+import { onFailureStep } from './life/on-failure.ts';
+import { askForResult, giveResults } from './life/results.ts';
+import { beginNext, keepsEventForNext, recordStart } from './life/starts.ts';
+import { Turn } from './life/turn.ts';
+import { endUndo, findUndo } from './life/undo.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
-import { onFailureStep } from './on-failure.ts';
-import type { Workflow } from './replay.ts';
-import { askForResult, giveResults } from './results.ts';
-import { isRetried } from './retry.ts';
-import type { RunHead, StoredStep, TaskData } from './run.ts';
-import { endCall } from './send.ts';
-import { beginNext, keepsEventForNext, recordStart } from './starts.ts';
-import { endStep, Step } from './step.ts';
-import { Turn } from './turn.ts';
-import { endUndo, findUndo } from './undo.ts';
+import { type CachedRun, RunCache } from './replay/cache.ts';
+import type { Workflow } from './replay/replay.ts';
+import { endCall } from './steps/send.ts';
+import { endStep, Step } from './steps/step.ts';
+import { brokenInvariants } from './stored/invariants.ts';
+import { isRetried, rowOf, rulesOf } from './stored/phases.ts';
+import type { RunHead, StoredStep, TaskData } from './stored/run.ts';
 
 const NOT_AWAITED = 'its run no longer waits for it';
 /** The cached run may be ahead of its commits, or have an outcome that a rebalance has discarded. Only the next turn can tell. */
@@ -75,7 +76,7 @@ export class WorkflowHandler {
     if (this.#skips(call)) return {};
     const state = stateIn(call);
     const isForAnyRun = event.type === this.#workflow.startOn || isCommand(event);
-    if (!isForAnyRun && state !== undefined && hasEnded(state) && !isFailedForNow(state)) {
+    if (!isForAnyRun && state !== undefined && hasEnded(state) && rowOf(state).event === 'ignore') {
       this.#ignore(event, call);
       return {};
     }
@@ -96,18 +97,18 @@ export class WorkflowHandler {
   /** @returns false for an event that the run has to keep for a wait */
   async #record(turn: Turn, event: CloudEvent, call: Call): Promise<boolean> {
     const { startOn, cancelOn } = this.#workflow;
-    const { head } = turn.run;
+    const { run, replies } = turn;
     const { type } = event;
-    const data: Conditions & { readonly run?: number } = propertiesOf(event.data);
-    const reply = (hasActed: boolean) => turn.replies.push({ to: call.replyLater(), reply: hasActed });
+    const { run: wanted }: { readonly run?: number } = propertiesOf(event.data);
+    // Before the start, `cancelOn` is an early event.
+    const command = commandOfEvent(call, run.phase === 'empty' ? undefined : cancelOn);
     if (type === startOn) await recordStart(turn, event, call);
-    else if (type === COMMANDS.cancel) reply(cancelRun(turn, cancelText(undefined), data, call));
-    else if (type === COMMANDS.retry) reply(retryIfDue(turn, data));
-    else if (type === COMMANDS.result) await askForResult(turn, call.replyLater() ?? '', data.run, call.entries);
-    else if (type === cancelOn && head.status !== 'not-started') {
-      if (!cancelRun(turn, cancelText(type))) this.#ignore(event, call);
-    } else if (keepsEventForNext(turn.run)) return false;
-    else if ((head.undoing && !isFailedForNow(head)) || head.hasReturned) this.#ignore(event, call);
+    else if (type === COMMANDS.result) await askForResult(turn, call.replyLater() ?? '', wanted, call.entries);
+    else if (command !== null) {
+      const hasActed = obey(turn, command);
+      if (isCommand(event)) replies.push({ to: call.replyLater(), reply: hasActed });
+      else if (!hasActed) this.#ignore(event, call);
+    } else if (run.row.event === 'ignore' && !keepsEventForNext(run)) this.#ignore(event, call);
     else return false;
     return true;
   }
@@ -121,11 +122,11 @@ export class WorkflowHandler {
     if (state === undefined || (timer.name === 'forget' && hasEnded(state) && !isRetried(state, call.labels)))
       return FORGOTTEN;
     return await this.#turn(call, async (turn) => {
-      const { head, nowMs, isVersioned } = turn.run;
+      const { head, nowMs, rules } = turn.run;
+      const command = commandOfTimer(timer);
       turn.timer = timer;
-      if (timer.name === 'retry') retryIfDue(turn);
-      else if (timer.name === 'cancel') cancelRun(turn, cancelText(undefined), propertiesOf(timer.data));
-      else if (!isVersioned) passTimer(turn.cached);
+      if (command !== null) obey(turn, command);
+      else if (rules.stopsByLetter) passTimer(turn.cached);
       else lookForNewerCode(turn);
       if (head.status === 'not-started') expireEarlyEvents(turn);
       else if (head.status === 'running') await turn.proceed();
@@ -167,7 +168,7 @@ export class WorkflowHandler {
       if (typeof found === 'string') throw new NonRetryableError(found);
       return found;
     }
-    if (cached.run.isVersioned && cached.run.isStopped) throw skipped('its run is held');
+    if (cached.run.isStopped && !cached.run.rules.stopsByLetter) throw skipped('its run is held');
     const replay = await cached.replayed();
     if (replay.misfit !== null) throw skipped(replay.misfit);
     while (replay.outcome === null && (await replay.settleNext()));
@@ -187,24 +188,22 @@ export class WorkflowHandler {
   /** A turn has failed for good, as when its emit is refused. */
   async onFailure({ task, timer, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
     if ((task ?? timer) === undefined) return this.#skips(call) ? {} : await this.#onFailedEvent(call, error);
-    if (stateIn(call)?.status !== 'running') return {};
+    const state = stateIn(call);
+    if (state?.status !== 'running') return {};
+    const command = timer && commandOfTimer(timer);
     const result = await this.#turn(call, async (turn) => {
       const { run } = turn;
-      const isCancel = timer?.name === 'cancel';
       // Commits only the task's outcome, so that a cancel can undo the step. The run's next timer then hits the same failure.
       if (task !== undefined) this.#recordOutcome(turn, task);
-      else if (isCancel) cancelRun(turn, cancelText(undefined), propertiesOf(timer.data));
-      else if (run.isVersioned) turn.hold(error, 'its next commit has failed');
+      else if (command?.type === 'cancel') obey(turn, command);
+      else if (!run.rules.stopsByLetter) turn.hold(error, 'its next commit has failed');
       else {
         await noteDeadTimer(turn.cached, messageOf(error));
         if (run.head.stuck?.rejectsCallers) turn.answer();
       }
       if (!run.isStopped) turn.timers.continue = { at: run.nowMs };
     });
-    return {
-      ...result,
-      handled: task !== undefined || timer?.name === 'cancel' || stateIn(call)?.version !== undefined,
-    };
+    return { ...result, handled: task !== undefined || command?.type === 'cancel' || !rulesOf(state).stopsByLetter };
   }
 
   /**
@@ -255,13 +254,19 @@ export class WorkflowHandler {
         trace === undefined || trace === traceIdOf(call.event) ? 'same trace' : 'other trace',
       );
       run.nowMs = this.#context.clock.now();
-      if (isRetried(run.head, call.labels)) turn.retry();
+      // A repair may have broken some.
+      const wereBroken = brokenInvariants(run);
+      if (isRetried(run.head, call.labels)) turn.retry(run.row.retry);
       const wasHeld = run.head.held?.error;
       const wasStuck = run.head.stuck;
       await act(turn);
       awaitNewerCode(turn, wasStuck);
       giveResults(turn);
       if (beginNext(turn)) await turn.proceed();
+      const broken = brokenInvariants(run).find((name) => !wereBroken.includes(name));
+      // Nothing is committed, and `onFailure` holds the run.
+      if (broken !== undefined)
+        throw new UsageError(`a bug in Threadkeeper would break the rule "${broken}": please report it`);
       const result = turn.result();
       const { held, stuck, version } = run.head;
       if (held && held.error !== wasHeld) {

@@ -7,11 +7,10 @@ import { identityOf, runIdOf } from '../runs/ids.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal, refusalText } from '../runs/refused-start.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
-import { isFailedForNow } from './commands.ts';
-import type { Workflow } from './replay.ts';
-import { outcomeOf } from './results.ts';
-import { isRetried } from './retry.ts';
-import { type Run, type RunHead, type StoredStart, taskNameOf } from './run.ts';
+import { outcomeOf } from './life/results.ts';
+import type { Workflow } from './replay/replay.ts';
+import { isRetried, rowOf } from './stored/phases.ts';
+import { type Run, type RunHead, type StoredStart, taskNameOf } from './stored/run.ts';
 import { isHead, RUN_VIEW } from './view.ts';
 
 type Definition = Pick<Workflow, 'name' | 'startOn' | 'cancelOn' | 'version' | 'restart'>;
@@ -66,8 +65,10 @@ function newRun({ name, version }: Definition, { pipeline, nowMs }: CurrentKey, 
 
 /** An open run ends only after its undo, and a cancel can come too late. So this shows it as being cancelled. */
 function cancelled(run: WorkflowRun, why: string): WorkflowRun {
-  if (hasEnded(run) && isFailedForNow(run)) return { ...run, status: 'cancelled', error: `${run.error}; then ${why}` };
-  if (hasEnded(run) || run.undoing !== undefined) return run;
+  const action = rowOf(run).cancel;
+  if (action === 'cancelFailure' && hasEnded(run))
+    return { ...run, status: 'cancelled', error: `${run.error}; then ${why}` };
+  if (action !== 'cancel') return run;
   return { ...run, status: 'running', undoing: 'cancelled', error: why, stack: undefined, dueAtMs: undefined };
 }
 

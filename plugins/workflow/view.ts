@@ -10,7 +10,7 @@ import { clearRefusal, isShownRefusal, refusalText, showsRefusal } from '../runs
 import { issueInRun } from '../runs/run-schema.ts';
 import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { copyOf, heapBytesOf, sizeOf } from '../runs/values.ts';
-import { isRetried } from './retry.ts';
+import { isRetried } from './stored/phases.ts';
 import {
   byOrder,
   isHeld,
@@ -21,7 +21,7 @@ import {
   type StoredStart,
   type StoredStep,
   taskNameOf,
-} from './run.ts';
+} from './stored/run.ts';
 
 /** How many characters are shown. Any run that fits into one state is shown whole. */
 const SHOWN_MAX = { all: 256 * 1024, early: 64 * 1024 } as const;

@@ -112,7 +112,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   {
     ...runtime('app'),
     from: 'runtime/app/requests/run-row.ts',
-    areas: [...runtime('app').areas, 'plugins/job/phases.ts', 'plugins/job/record.ts'],
+    areas: [
+      ...runtime('app').areas,
+      'plugins/job/phases.ts',
+      'plugins/workflow/stored/phases.ts',
+      'plugins/job/record.ts',
+    ],
   },
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/runs/retry-run.ts', areas: [...RUNS, 'plugins/job/phases.ts'], packages: [], node: false },

@@ -2,8 +2,8 @@
 
 import { NonRetryableError } from '../../../core/hooks/index.ts';
 import { labelOf } from '../../runs/run-state.ts';
-import type { CachedRun } from '../cache.ts';
-import { Send } from '../send.ts';
+import type { CachedRun } from '../replay/cache.ts';
+import { Send } from '../steps/send.ts';
 
 export function stuckText({ error }: { readonly error: string }): string {
   return `${error}. Redrive its dead letter to continue`;

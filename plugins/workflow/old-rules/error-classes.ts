@@ -3,7 +3,7 @@
 import { UsageError } from '../../runs/errors.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { StepError } from '../context.ts';
-import type { Replay } from '../replay.ts';
+import type { Replay } from '../replay/replay.ts';
 
 /** The errors of `map` items, kept only if the first item threw in code that had succeeded in an earlier replay. */
 const itemFaults = new WeakMap<Replay, Set<unknown>>();

@@ -4,10 +4,10 @@
  */
 
 import { labelOf } from '../../runs/run-state.ts';
-import { Mailbox, type Match } from '../open-waits.ts';
-import type { Replay, Request } from '../replay.ts';
-import type { StoredEvent } from '../run.ts';
-import { UnsupportedError } from '../step-error.ts';
+import { Mailbox, type Match } from '../replay/open-waits.ts';
+import type { Replay, Request } from '../replay/replay.ts';
+import { UnsupportedError } from '../steps/step-error.ts';
+import type { StoredEvent } from '../stored/run.ts';
 
 type Wait = Request & { readonly timeoutMs: number | undefined; readonly match: Match };
 
@@ -108,7 +108,7 @@ export class RacedWait {
     const { waiting, services, run } = this.#wait.replay;
     const wanted = waiting.waitsFor(taken).filter(({ use }) => !use.hasLost);
     const [rival] = wanted;
-    if ((rival === undefined && !run.isVersioned) || wanted.some((wait) => this.#shared.waits.has(wait))) return;
+    if ((rival === undefined && !run.rules.checksCode) || wanted.some((wait) => this.#shared.waits.has(wait))) return;
     const found = `${labelOf(this.#wait)} has lost a race, and still takes an event${rival ? ` that ${labelOf(rival)} waits for` : ''}`;
     services.warn('lost wait', `${found}: use race from the context instead of Promise.race`);
   }

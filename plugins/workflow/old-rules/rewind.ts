@@ -3,7 +3,7 @@
 import { idOf, labelOf } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import { sizeOf } from '../../runs/values.ts';
-import { byOrder, type Run, type StoredStep } from '../run.ts';
+import { byOrder, type Run, type StoredStep } from '../stored/run.ts';
 
 export function beginRewind(run: Run, warn: Warn): void {
   run.head.retry = 'resetting';

@@ -1,9 +1,9 @@
 /** Without a `version`, a deploy may have put new steps in the way of an undo. The replay skips them. */
 
 import { idOf } from '../../runs/run-state.ts';
-import type { CachedRun } from '../cache.ts';
-import type { Replay, Request } from '../replay.ts';
-import { byOrder, type StoredStep } from '../run.ts';
+import type { CachedRun } from '../replay/cache.ts';
+import type { Replay, Request } from '../replay/replay.ts';
+import { byOrder, type StoredStep } from '../stored/run.ts';
 
 /** How many steps without a record a replay may skip on its way to an undo. */
 const SKIPS_MAX = 1000;

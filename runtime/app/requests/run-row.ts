@@ -5,6 +5,12 @@ import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { isRetried, type Phase, phaseOfRun, statusOf, takes } from '../../../plugins/job/phases.ts';
 import { isJobRecord, type Job, type JobRecord, shownRefusal } from '../../../plugins/job/record.ts';
+import {
+  isRetried as isRunRetried,
+  type Life,
+  rowOf as rowOfRun,
+  takes as runTakes,
+} from '../../../plugins/workflow/stored/phases.ts';
 
 const ERROR_CHARS_MAX = 300;
 
@@ -44,7 +50,6 @@ export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
   const held = propertiesOf(status === 'held' ? head.held : null);
   const message = status === 'running' ? (problem ?? error) : (held.error ?? error);
   const stack = held.stack ?? (status === 'failed' ? head.stack : null);
-  const isOpen = status === 'running' || status === 'held';
   return {
     key,
     workflow: head.workflow,
@@ -56,12 +61,7 @@ export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
     stack: typeof stack === 'string' ? stack : null,
     ...(head.isJob === true
       ? actionsOf(phaseOfRun({ status, undoing: head.undoing }))
-      : {
-          canRetry: status === 'failed' ? head.version === undefined : isOpen && problem !== undefined,
-          // Without a `version`, only a cancel keeps a retry from running a failed run again.
-          canCancel:
-            (head.undoing ?? status) === 'failed' ? head.version === undefined : isOpen && head.undoing === undefined,
-        }),
+      : actionsOfRun(state as Life, status, problem)),
     hasProblem: problem !== undefined,
   };
 }
@@ -89,6 +89,20 @@ function rowOfJob(key: string, record: JobRecord, labels: Labels): RunRow | null
 
 function actionsOf(phase: Phase): Pick<RunRow, 'canRetry' | 'canCancel' | 'isJob'> {
   return { canRetry: takes(phase, 'retry'), canCancel: takes(phase, 'cancel'), isJob: true };
+}
+
+/** @param status  its label, which a retry changes before the state */
+function actionsOfRun(
+  stored: Life,
+  status: string,
+  problem: string | undefined,
+): Pick<RunRow, 'canRetry' | 'canCancel'> {
+  const life: Life = isRunRetried(stored, { status })
+    ? { status: 'running', version: stored.version, undoing: stored.undoing }
+    : stored;
+  // A run of data format 6 has its hold only in its labels. One that is still failing is offered no retry yet.
+  const canRetry = rowOfRun(life).retry === 'rewind' || (life.status === 'running' && problem !== undefined);
+  return { canRetry, canCancel: runTakes(life, 'cancel') };
 }
 
 function rowOfRefusal(

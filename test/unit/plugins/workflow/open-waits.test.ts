@@ -3,10 +3,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { propertiesOf } from '../../../../plugins/runs/errors.ts';
 import type { RunContext } from '../../../../plugins/workflow/context.ts';
-import { keepEvent } from '../../../../plugins/workflow/early-events.ts';
-import { type Match, OpenWaits, sortedFields } from '../../../../plugins/workflow/open-waits.ts';
-import { Run } from '../../../../plugins/workflow/run.ts';
-import { startReplay } from '../../../../plugins/workflow/start-replay.ts';
+import { keepEvent } from '../../../../plugins/workflow/life/early-events.ts';
+import { type Match, OpenWaits, sortedFields } from '../../../../plugins/workflow/replay/open-waits.ts';
+import { startReplay } from '../../../../plugins/workflow/replay/start-replay.ts';
+import { Run } from '../../../../plugins/workflow/stored/run.ts';
 import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';

@@ -5,8 +5,8 @@
  * each wait with each event. A wait that has ended leaves a queue once it is the first there.
  */
 
-import { propertiesOf } from '../runs/errors.ts';
-import type { Run, StoredEvent } from './run.ts';
+import { propertiesOf } from '../../runs/errors.ts';
+import type { Run, StoredEvent } from '../stored/run.ts';
 import { SortedQueue } from './sorted-queue.ts';
 
 /** The fields of a wait's `match`, sorted by name. */

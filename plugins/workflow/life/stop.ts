@@ -1,9 +1,9 @@
 /** Stops the pending steps of a run that is ending, or of a branch that has lost a `race`. */
 
-import { labelOf } from '../runs/run-state.ts';
-import type { Warn } from '../runs/scope.ts';
-import type { Run, StoredStep } from './run.ts';
-import { cancelChild } from './send.ts';
+import { labelOf } from '../../runs/run-state.ts';
+import type { Warn } from '../../runs/scope.ts';
+import { cancelChild } from '../steps/send.ts';
+import type { Run, StoredStep } from '../stored/run.ts';
 
 /** How long an undo waits for its call's reply. Otherwise it would often come before the effect that it should reverse. */
 const REPLY_WAIT_MS = 30_000;
@@ -40,6 +40,6 @@ export function awaitsReply(run: Run, record: StoredStep, isDue: (atMs: number) 
 
 function mayHaveEffect(run: Run, { isUncertain, heldIn, task, attempts, hasLost }: StoredStep): boolean {
   // A held call's dead letter may have been redriven. Data format 6 ran steps without tasks.
-  if (isUncertain || task !== undefined || !(run.isVersioned || hasLost)) return true;
+  if (isUncertain || task !== undefined || !(run.rules.holdsErrors || hasLost)) return true;
   return heldIn === undefined && attempts !== undefined;
 }

@@ -5,13 +5,13 @@
  * anything else moves, and its fix finds the other branches as they were.
  */
 
-import { UsageError } from '../runs/errors.ts';
-import { faultInOptions } from '../runs/options.ts';
-import { type Branch, scopes } from '../runs/scope.ts';
-import type { Outcome } from '../runs/values.ts';
-import { noteItemError } from './old-rules/error-classes.ts';
+import { UsageError } from '../../runs/errors.ts';
+import { faultInOptions } from '../../runs/options.ts';
+import { type Branch, scopes } from '../../runs/scope.ts';
+import type { Outcome } from '../../runs/values.ts';
+import { noteItemError } from '../old-rules/error-classes.ts';
+import { isDeclared } from '../steps/step-error.ts';
 import { NEVER, type Replay } from './replay.ts';
-import { isDeclared } from './step-error.ts';
 
 const MAP_CONCURRENCY = 10;
 
@@ -41,7 +41,7 @@ export async function map<Item, Result>(
         if (errors.push(error) === 1 && isInRun && isBug(replay, error)) throw error;
       } finally {
         leave(replay, branch);
-        if (isInRun && replay.run.isVersioned) replay.isOnTime();
+        if (isInRun && replay.run.rules.checksCode) replay.isOnTime();
       }
     }
   };
@@ -109,7 +109,7 @@ function leave(replay: Replay, branch: Branch): void {
 }
 
 function isBug(replay: Replay, error: unknown): boolean {
-  if (replay.run.isVersioned) return !isDeclared(error);
+  if (replay.run.rules.holdsErrors) return !isDeclared(error);
   noteItemError(replay, error);
   return false;
 }

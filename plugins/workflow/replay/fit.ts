@@ -5,12 +5,12 @@
  * up to there, asks for exactly those records. Beyond that point any code fits, which lets a deploy change a run's future.
  */
 
-import { labelOf } from '../runs/run-state.ts';
+import { labelOf } from '../../runs/run-state.ts';
 import type { Replay } from './replay.ts';
 
 /** Call it after recording requests. It also notes where a full commit has postponed records, so that a replay does not expect them. */
 export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: Replay): void {
-  if (run.isVersioned) run.head.consumed = { upTo, putOffAfter: putOff?.askedAfter };
+  if (run.rules.checksCode) run.head.consumed = { upTo, putOffAfter: putOff?.askedAfter };
 }
 
 /** Replays the consumed outcomes. @returns why the code does not fit, or null */

@@ -7,20 +7,20 @@
 
 import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { CloudEvent, PluginLog, StandardSchema } from '../../core/hooks/index.ts';
-import type { StepCall, StepRetry } from '../runs/context.ts';
-import { messageOf, UsageError } from '../runs/errors.ts';
-import { dueTurn } from '../runs/large-copies.ts';
-import { faultInName } from '../runs/options.ts';
-import { idOf, labelOf, type StepName } from '../runs/run-state.ts';
-import { type Branch, noteAwake, scopes, type Warn } from '../runs/scope.ts';
-import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../runs/values.ts';
-import type { LiveContext } from './context.ts';
-import { AwaitedPromise, PromiseUse } from './old-rules/awaited.ts';
+import type { CloudEvent, PluginLog, StandardSchema } from '../../../core/hooks/index.ts';
+import type { StepCall, StepRetry } from '../../runs/context.ts';
+import { messageOf, UsageError } from '../../runs/errors.ts';
+import { dueTurn } from '../../runs/large-copies.ts';
+import { faultInName } from '../../runs/options.ts';
+import { idOf, labelOf, type StepName } from '../../runs/run-state.ts';
+import { type Branch, noteAwake, scopes, type Warn } from '../../runs/scope.ts';
+import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../../runs/values.ts';
+import type { LiveContext } from '../context.ts';
+import { AwaitedPromise, PromiseUse } from '../old-rules/awaited.ts';
+import { stepErrorOf, UnsupportedError } from '../steps/step-error.ts';
+import { byOrder, RUN_MAX, type Run, type StoredStep } from '../stored/run.ts';
 import { OpenWaits } from './open-waits.ts';
-import { byOrder, RUN_MAX, type Run, type StoredStep } from './run.ts';
 import { SortedQueue } from './sorted-queue.ts';
-import { stepErrorOf, UnsupportedError } from './step-error.ts';
 
 /** A definition with its defaults and options, and without its types. */
 export interface Workflow {
@@ -219,7 +219,7 @@ export class Replay {
     const fix = 'put await before it, or split the work with call';
     const text = `${labelOf(request)} does not fit, because a run holds at most ${RUN_MAX.steps} steps: ${fix}`;
     // The loop may end, and earlier releases let `run` return without these steps.
-    if (!this.run.isVersioned) return void this.services.warn('loop', text);
+    if (!this.run.rules.checksCode) return void this.services.warn('loop', text);
     this.misuse ??= new UnsupportedError(text);
     throw this.misuse;
   }
@@ -236,7 +236,7 @@ export class Replay {
     if (!this.#isRunning) {
       const why = 'run has already ended or paused: await only step, call, map, sleep and waitFor in run';
       this.services.warn('late', `${label()} is ignored, because ${why}`);
-      if (this.run.isVersioned) this.isOnTime();
+      if (this.run.rules.checksCode) this.isOnTime();
     }
     return this.#isRunning && this.misuse === null;
   }

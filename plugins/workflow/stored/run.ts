@@ -11,9 +11,9 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../core/hooks/index.ts';
-import type { KeptOutcomes } from '../runs/outcomes.ts';
-import { type Refusal, showsRefusal } from '../runs/refused-start.ts';
+import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../../core/hooks/index.ts';
+import type { KeptOutcomes } from '../../runs/outcomes.ts';
+import { type Refusal, showsRefusal } from '../../runs/refused-start.ts';
 import {
   type EarlyEvent,
   type ErrorRecord,
@@ -24,8 +24,9 @@ import {
   type StepRecord,
   type UndoRecord,
   type WorkflowRun,
-} from '../runs/run-state.ts';
-import { type SchemaOutput, sizeOf } from '../runs/values.ts';
+} from '../../runs/run-state.ts';
+import { type SchemaOutput, sizeOf } from '../../runs/values.ts';
+import { type Phase, phaseOf, type Row, type Rules, rowOf, rulesOf } from './phases.ts';
 
 export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
 /** Far enough below the runtime's limits for one result that the last change always fits. */
@@ -228,14 +229,22 @@ export class Run {
     }
   }
 
-  /** Whether it only moves forward. Otherwise the folder old-rules applies. */
-  get isVersioned(): boolean {
-    return this.head.version !== undefined;
+  get rules(): Rules {
+    return rulesOf(this.head);
+  }
+
+  get phase(): Phase {
+    return phaseOf(this.head);
+  }
+
+  /** What each input does now. */
+  get row(): Row {
+    return rowOf(this.head);
   }
 
   /** Whether only a retry or a cancel continues it. */
   get isStopped(): boolean {
-    return this.head.stuck !== undefined && (this.isVersioned || this.head.stuck.hasLetter === true);
+    return this.head.stuck !== undefined && (!this.rules.stopsByLetter || this.head.stuck.hasLetter === true);
   }
 
   /** The next commit should take no more. */
@@ -384,7 +393,7 @@ export class Run {
     this.head.stuck = {
       error,
       stack: step.undo?.stack,
-      rejectsCallers: !this.isVersioned,
+      rejectsCallers: this.rules.stopsByLetter,
       hasLetter: step.undo?.status === 'stuck',
     };
   }
@@ -439,7 +448,7 @@ export class Run {
 
   get #whyHeld(): RunHead['held'] {
     const { stuck } = this.head;
-    if (stuck && this.isVersioned) return { error: stuck.error, stack: stuck.stack };
+    if (stuck && !this.rules.stopsByLetter) return { error: stuck.error, stack: stuck.stack };
     const [step] = this.held;
     return step && { error: `${labelOf(step)} failed: ${step.error}`, stack: step.stack, step: step.name };
   }

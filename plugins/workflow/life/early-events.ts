@@ -1,10 +1,10 @@
 /** The events that a key keeps until a `waitFor` takes them: how many, and for how long. */
 
-import type { CloudEvent } from '../../core/hooks/index.ts';
-import { UsageError } from '../runs/errors.ts';
-import { clearRefusal } from '../runs/refused-start.ts';
-import { copyOf } from '../runs/values.ts';
-import { RUN_MAX, type Run, type StoredEvent } from './run.ts';
+import type { CloudEvent } from '../../../core/hooks/index.ts';
+import { UsageError } from '../../runs/errors.ts';
+import { clearRefusal } from '../../runs/refused-start.ts';
+import { copyOf } from '../../runs/values.ts';
+import { RUN_MAX, type Run, type StoredEvent } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
 
 const RUNNING_MAX = 10_000;
@@ -23,7 +23,7 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   turn.event = early;
   if (run.head.status === 'running') await turn.proceed();
   else if (run.head.status === 'not-started') expireEarlyEvents(turn);
-  if ((run.head.undoing ?? run.head.status) === 'failed' && run.early.has(early.number) && !run.isVersioned)
+  if (run.row.retry !== null && run.early.has(early.number))
     warn(`kept ${type}`, `event ${type} is kept for a retry: the run has failed`);
   if (event.type === workflow.cancelOn)
     warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);

@@ -1,14 +1,14 @@
 /** Undoes the steps of a run, one task at a time and the last first. An undo is a closure of `run`, so a replay has to find it. */
 
-import type { EmittedEvent, TaskOutcome } from '../../core/hooks/index.ts';
-import { messageOf, messageWithCauses, stackOf } from '../runs/errors.ts';
-import { idOf, labelOf } from '../runs/run-state.ts';
-import type { CachedRun } from './cache.ts';
-import { skipTo } from './old-rules/skip-to-undo.ts';
-import type { Replay, Request } from './replay.ts';
-import { byOrder, type Run, type StoredStep } from './run.ts';
-import { Call } from './send.ts';
-import { Step } from './step.ts';
+import type { EmittedEvent, TaskOutcome } from '../../../core/hooks/index.ts';
+import { messageOf, messageWithCauses, stackOf } from '../../runs/errors.ts';
+import { idOf, labelOf } from '../../runs/run-state.ts';
+import { skipTo } from '../old-rules/skip-to-undo.ts';
+import type { CachedRun } from '../replay/cache.ts';
+import type { Replay, Request } from '../replay/replay.ts';
+import { Call } from '../steps/send.ts';
+import { Step } from '../steps/step.ts';
+import { byOrder, type Run, type StoredStep } from '../stored/run.ts';
 
 /** Starts the next undo, unless one is running or has failed. @returns its step; undefined once all are undone */
 export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boolean): Promise<StoredStep | undefined> {
@@ -63,7 +63,7 @@ async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
 
 /** @returns the step, or why `run` does not reach it */
 export async function findUndo(cached: CachedRun, record: StoredStep): Promise<Step | string> {
-  const skipped = cached.run.isVersioned ? undefined : await skipTo(cached, record);
+  const skipped = cached.run.rules.checksCode ? undefined : await skipTo(cached, record);
   const replay = await cached.replayed();
   // Older code may have a step of this name, whose undo reverses something else.
   const isNewer = (cached.run.head.version ?? 0) > (cached.services.workflow.version ?? 0);

@@ -1,13 +1,13 @@
 /** A definition's `onFailure`, as the last step of a failed run. It needs no replay of `run`. */
 
-import type { StepContext } from '../runs/context.ts';
-import { errorOf } from '../runs/errors.ts';
-import { idOf, ON_FAILURE } from '../runs/run-state.ts';
-import type { CachedRun } from './cache.ts';
-import { StepError } from './context.ts';
-import { Replay } from './replay.ts';
-import type { RunHead } from './run.ts';
-import { Step } from './step.ts';
+import type { StepContext } from '../../runs/context.ts';
+import { errorOf } from '../../runs/errors.ts';
+import { idOf, ON_FAILURE } from '../../runs/run-state.ts';
+import { StepError } from '../context.ts';
+import type { CachedRun } from '../replay/cache.ts';
+import { Replay } from '../replay/replay.ts';
+import { Step } from '../steps/step.ts';
+import type { RunHead } from '../stored/run.ts';
 
 /** Starts it, if the run needs that. @returns whether the run has to wait for it */
 export function awaitsOnFailure(cached: CachedRun): boolean {

@@ -10,18 +10,18 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
-import type { TaskContext, TaskOutcome } from '../../core/hooks/index.ts';
-import { DECLARED, marked, SKIPPED, skipped, taskOf } from '../runs/attempts.ts';
-import type { StepContext, WithGet } from '../runs/context.ts';
-import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../runs/errors.ts';
-import { faultInOptions, RETRY_OPTIONS } from '../runs/options.ts';
-import { labelOf } from '../runs/run-state.ts';
-import { type Scope, scopes } from '../runs/scope.ts';
-import { asStored, copyOf } from '../runs/values.ts';
-import type { StepOptions } from './context.ts';
+import type { TaskContext, TaskOutcome } from '../../../core/hooks/index.ts';
+import { DECLARED, marked, SKIPPED, skipped, taskOf } from '../../runs/attempts.ts';
+import type { StepContext, WithGet } from '../../runs/context.ts';
+import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../../runs/errors.ts';
+import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
+import { labelOf } from '../../runs/run-state.ts';
+import { type Scope, scopes } from '../../runs/scope.ts';
+import { asStored, copyOf } from '../../runs/values.ts';
+import type { StepOptions } from '../context.ts';
+import { type Replay, Request } from '../replay/replay.ts';
+import type { Run, StoredStep } from '../stored/run.ts';
 import { callIdOf, causeIn } from './ids.ts';
-import { type Replay, Request } from './replay.ts';
-import type { Run, StoredStep } from './run.ts';
 
 const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel', 'limiter'];
 /** What an HTTP header carries unchanged. */
@@ -73,7 +73,7 @@ export class Step extends Request {
       const value = await this.#call({ warn, inside: label }, () => this.#action(this.#contextOf(record, task)));
       return asStored(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
-      if (!this.#isRetried(record, task, error)) throw this.replay.run.isVersioned ? marked(error) : error;
+      if (!this.#isRetried(record, task, error)) throw this.replay.run.rules.holdsErrors ? marked(error) : error;
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
       record.error = messageOf(error);
       if (isLast()) throw skipped(`it is not retried, because its run is ending: ${messageOf(error)}`);
@@ -144,7 +144,8 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   if (error.code === DECLARED) return run.end(record, 'failed', { attempts, ...failureOf(error.cause) });
   // An invalid result holds the run: the step's work has succeeded, and a fallback would repeat it.
   const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.undoing);
-  if (mayFail || !run.isVersioned) run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
+  if (mayFail || !run.rules.holdsErrors)
+    run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });
 }
 

@@ -6,10 +6,10 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { propertiesOf } from '../runs/errors.ts';
-import { idOf } from '../runs/run-state.ts';
-import { keyIn, type Match } from './open-waits.ts';
-import type { Run } from './run.ts';
+import { propertiesOf } from '../../runs/errors.ts';
+import { idOf } from '../../runs/run-state.ts';
+import { keyIn, type Match } from '../replay/open-waits.ts';
+import type { Run } from '../stored/run.ts';
 
 /** The key of events that lack a field, and so fit any value there. */
 const INCOMPLETE = '';

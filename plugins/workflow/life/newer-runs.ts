@@ -3,7 +3,7 @@
  * wrong with them, so they need no retry: their timer keeps firing until a process with their version gets it.
  */
 
-import type { RunHead } from './run.ts';
+import type { RunHead } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
 
 /** The wait doubles, because a rollback may last. */

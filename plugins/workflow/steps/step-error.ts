@@ -1,8 +1,8 @@
 /** The errors that only workflows have. */
 
-import { errorOf, isFinal, UsageError } from '../runs/errors.ts';
-import { labelOf, type StepRecord } from '../runs/run-state.ts';
-import { StepError } from './context.ts';
+import { errorOf, isFinal, UsageError } from '../../runs/errors.ts';
+import { labelOf, type StepRecord } from '../../runs/run-state.ts';
+import { StepError } from '../context.ts';
 
 /** The workflow may be right, but asks for more than we can do. Its run waits for a redrive, and is not undone. */
 export class UnsupportedError extends UsageError {}

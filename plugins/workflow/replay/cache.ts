@@ -5,13 +5,13 @@
  * process, the tokens differ, so the run is read and replayed again.
  */
 
-import { type CacheAccount, type Entries, SerialQueue } from '../../core/hooks/index.ts';
-import type { WorkflowRun } from '../runs/run-state.ts';
-import { heapBytesOf } from '../runs/values.ts';
+import { type CacheAccount, type Entries, SerialQueue } from '../../../core/hooks/index.ts';
+import type { WorkflowRun } from '../../runs/run-state.ts';
+import { heapBytesOf } from '../../runs/values.ts';
+import { Run, type RunHead, type StoredStep } from '../stored/run.ts';
+import { upgrade } from '../view.ts';
 import type { Replay, RunServices } from './replay.ts';
-import { Run, type RunHead, type StoredStep } from './run.ts';
 import { startReplay } from './start-replay.ts';
-import { upgrade } from './view.ts';
 
 /** The size estimate looks for strings in at most this many steps, because it runs at every turn. */
 const WEIGHED_STEPS_MAX = 32;

@@ -3,11 +3,11 @@
  * key's latest start has led to, and then waits for that number.
  */
 
-import { type Entries, faultInReply } from '../../core/hooks/index.ts';
-import type { RunOutcome } from '../runs/commands.ts';
-import { keepOutcome, lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
-import { refusalText } from '../runs/refused-start.ts';
-import type { Run } from './run.ts';
+import { type Entries, faultInReply } from '../../../core/hooks/index.ts';
+import type { RunOutcome } from '../../runs/commands.ts';
+import { keepOutcome, lostOutcome, outcomeEntry } from '../../runs/outcomes.ts';
+import { refusalText } from '../../runs/refused-start.ts';
+import type { Run } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
 
 const WAITING_MAX = 100;

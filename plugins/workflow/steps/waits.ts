@@ -5,16 +5,16 @@
  * the runtime puts after the events that were stored before it, or with an event that was stored after it.
  */
 
-import { type CloudEvent, parseTime, type Timer } from '../../core/hooks/index.ts';
-import { messageOf } from '../runs/errors.ts';
-import { faultInNumbers, faultInOptions } from '../runs/options.ts';
-import { labelOf } from '../runs/run-state.ts';
-import { asStored, check, copyOf, type Outcome, writeOutput } from '../runs/values.ts';
-import type { WaitOptions } from './context.ts';
-import { RacedWait, type SimilarWaits } from './old-rules/lost-waits.ts';
-import { type Match, sortedFields } from './open-waits.ts';
-import { type Replay, Request } from './replay.ts';
-import type { Run, StoredEvent, StoredStep } from './run.ts';
+import { type CloudEvent, parseTime, type Timer } from '../../../core/hooks/index.ts';
+import { messageOf } from '../../runs/errors.ts';
+import { faultInNumbers, faultInOptions } from '../../runs/options.ts';
+import { labelOf } from '../../runs/run-state.ts';
+import { asStored, check, copyOf, type Outcome, writeOutput } from '../../runs/values.ts';
+import type { WaitOptions } from '../context.ts';
+import { RacedWait, type SimilarWaits } from '../old-rules/lost-waits.ts';
+import { type Match, sortedFields } from '../replay/open-waits.ts';
+import { type Replay, Request } from '../replay/replay.ts';
+import type { Run, StoredEvent, StoredStep } from '../stored/run.ts';
 import { WaitCounts } from './wait-counts.ts';
 
 const OPTIONS = ['timeoutMs', 'schema', 'match'];

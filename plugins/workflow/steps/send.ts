@@ -6,17 +6,25 @@ import {
   type TaskOutcome,
   type TopicRef,
   withTraceOf,
-} from '../../core/hooks/index.ts';
-import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, USAGE_CODE, UsageError } from '../runs/errors.ts';
-import { digestOf } from '../runs/ids.ts';
-import { faultInOptions } from '../runs/options.ts';
-import { labelOf } from '../runs/run-state.ts';
-import { scopes } from '../runs/scope.ts';
-import { asStored, check, copyOf, type Outcome, writeOutput } from '../runs/values.ts';
-import type { CallOptions } from './context.ts';
+} from '../../../core/hooks/index.ts';
+import {
+  failureOf,
+  messageOf,
+  NO_REPLY_CODE,
+  propertiesOf,
+  stackOf,
+  USAGE_CODE,
+  UsageError,
+} from '../../runs/errors.ts';
+import { digestOf } from '../../runs/ids.ts';
+import { faultInOptions } from '../../runs/options.ts';
+import { labelOf } from '../../runs/run-state.ts';
+import { scopes } from '../../runs/scope.ts';
+import { asStored, check, copyOf, type Outcome, writeOutput } from '../../runs/values.ts';
+import type { CallOptions } from '../context.ts';
+import { type Replay, Request } from '../replay/replay.ts';
+import type { Run, StoredStep } from '../stored/run.ts';
 import { callIdOf, causeIn, parentIdOf } from './ids.ts';
-import { type Replay, Request } from './replay.ts';
-import type { Run, StoredStep } from './run.ts';
 import { Step } from './step.ts';
 import { stepErrorOf } from './step-error.ts';
 
@@ -123,7 +131,7 @@ export class Call extends Send {
 
   override start(run: Run, record: StoredStep): void {
     record.heldIn = undefined;
-    const sent = run.isVersioned ? this.#digest() : undefined;
+    const sent = run.rules.holdsErrors ? this.#digest() : undefined;
     const isSame = (record.sent ?? sent) === sent;
     const { id, partitionkey = this.event.subject } = this.event;
     const sentAs = sent && (id ?? partitionkey) !== undefined ? digestOf(String(id), String(partitionkey)) : undefined;
@@ -155,7 +163,12 @@ export class Call extends Send {
     if (this.undoer !== undefined) record.hasUndo = true;
     if (onExhausted === 'throw') record.throwsIfExhausted = true;
     record.child = { topic: this.topicName, key: partitionkey?.toString(), pipeline };
-    const request = { ...this.addressed(event, round), pipeline, staysOpen: run.isVersioned, repeat: record.repeat };
+    const request = {
+      ...this.addressed(event, round),
+      pipeline,
+      staysOpen: run.rules.holdsErrors,
+      repeat: record.repeat,
+    };
     run.startTask(record, { request, timeoutMs: timeoutMs === undefined ? undefined : Math.max(1, timeoutMs) });
   }
 
@@ -166,7 +179,8 @@ export class Call extends Send {
       return { value: await replay.accepted(record, schema, record.result, `the reply of ${labelOf(this)}`) };
     const checked = await check(schema, copyOf(record.result), 'its reply');
     if ('value' in checked) record.output = writeOutput(record.result, checked.value);
-    else if (replay.run.isVersioned) replay.refuse(new UsageError(`${labelOf(this)}: ${messageOf(checked.error)}`));
+    else if (replay.run.rules.holdsErrors)
+      replay.refuse(new UsageError(`${labelOf(this)}: ${messageOf(checked.error)}`));
     else Object.assign(record, { status: 'failed', error: messageOf(checked.error), code: 'invalid-result' });
     if (!replay.run.isFull) replay.run.save(record);
     return 'value' in checked ? checked : { error: stepErrorOf(record) };
@@ -196,12 +210,12 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
   }
   const failure = { ...failureOf(error), stack: stackOf(error.cause) };
   const { name, code } = propertiesOf(error.cause);
-  const isOpen = run.isVersioned && error.code === 'dead-letter';
+  const isOpen = run.rules.holdsErrors && error.code === 'dead-letter';
   const isUnanswered = code === NO_REPLY_CODE;
   if (isUnanswered) record.isUncertain = true;
   const isFinal =
     (FINAL.includes(error.code) && !isUnanswered) || (name === 'NonRetryableError' && !INVALID.includes(code));
-  if (run.isVersioned && !isFinal && !isLate && !record.throwsIfExhausted) {
+  if (run.rules.holdsErrors && !isFinal && !isLate && !record.throwsIfExhausted) {
     if (!isOpen) Object.assign(record, { task: undefined, repeat: (record.repeat ?? 0) + 1 });
     return error.code === 'discarded' ? void run.save(record) : run.hold(record, failure);
   }

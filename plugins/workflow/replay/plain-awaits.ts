@@ -1,9 +1,9 @@
 /** Detects that `run` awaits something other than a step. Each replay would repeat that work (E333). */
 
-import { UsageError } from '../runs/errors.ts';
-import { isUnheard } from './old-rules/lost-waits.ts';
+import { UsageError } from '../../runs/errors.ts';
+import { isUnheard } from '../old-rules/lost-waits.ts';
+import { UnsupportedError } from '../steps/step-error.ts';
 import { PLAIN_AWAIT, type Replay, type Request } from './replay.ts';
-import { UnsupportedError } from './step-error.ts';
 
 /** After these delays, a run wakes to see whether `run` has continued by itself. */
 const LOOKS_MS = [1000, 5000, 30_000];
@@ -19,7 +19,7 @@ export function refuseIfIdle(replay: Replay): void {
 export function nextLookMs(replay: Replay): number {
   const isSuspect = replay.idle.size > 0 || allOpen(replay, ({ use }) => !use.isAwaited || use.hasLost);
   replay.suspicion =
-    isSuspect && replay.run.isVersioned ? (replay.suspicion ?? { after: replay.settledUpTo, looks: 0 }) : null;
+    isSuspect && replay.run.rules.checksCode ? (replay.suspicion ?? { after: replay.settledUpTo, looks: 0 }) : null;
   return (replay.suspicion && LOOKS_MS[replay.suspicion.looks++]) ?? Infinity;
 }
 

@@ -1,8 +1,8 @@
 /** The ids of what a run sends. */
 
-import { digestOf } from '../runs/ids.ts';
-import { idOf } from '../runs/run-state.ts';
-import type { RunHead, StoredStep } from './run.ts';
+import { digestOf } from '../../runs/ids.ts';
+import { idOf } from '../../runs/run-state.ts';
+import type { RunHead, StoredStep } from '../stored/run.ts';
 
 /** The `idFrom` of an event that the run sends. */
 export function causeIn({ id, cause = '' }: RunHead, name: string): string {

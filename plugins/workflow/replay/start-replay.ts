@@ -1,17 +1,17 @@
 /** Calls `run` with its context. `show`, `now` and `log` need no records, so they are here in full. */
 
-import type { PluginLog } from '../../core/hooks/index.ts';
-import { scopes } from '../runs/scope.ts';
-import { asStored } from '../runs/values.ts';
+import type { PluginLog } from '../../../core/hooks/index.ts';
+import { scopes } from '../../runs/scope.ts';
+import { asStored } from '../../runs/values.ts';
+import type { WaitOptions } from '../context.ts';
+import type { SimilarWaits } from '../old-rules/lost-waits.ts';
+import { call, emit } from '../steps/send.ts';
+import { step } from '../steps/step.ts';
+import { sleep, sleepUntil, waitFor } from '../steps/waits.ts';
+import type { Run } from '../stored/run.ts';
 import { map, race } from './branches.ts';
-import type { WaitOptions } from './context.ts';
 import { misfitOf } from './fit.ts';
-import type { SimilarWaits } from './old-rules/lost-waits.ts';
 import { Replay, type RunServices } from './replay.ts';
-import type { Run } from './run.ts';
-import { call, emit } from './send.ts';
-import { step } from './step.ts';
-import { sleep, sleepUntil, waitFor } from './waits.ts';
 
 export async function startReplay(run: Run, services: RunServices): Promise<Replay> {
   const replay = new Replay(run, services);
@@ -31,7 +31,7 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
     now: () => replay.nowMs,
     log: logOf(replay),
   });
-  if (run.isVersioned) replay.misfit = await misfitOf(replay);
+  if (run.rules.checksCode) replay.misfit = await misfitOf(replay);
   return replay;
 }
 

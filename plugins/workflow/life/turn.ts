@@ -1,12 +1,6 @@
 /**
- * One call of the handler for a run. The handler records what has happened, and `proceed` takes the run as far as one commit allows:
- *
- *     advance ─┬─ run returns ──────────────────▶ wait for running steps ──────────▶ done
- *        ▲     ├─ a declared error, or a cancel ─▶ wait for running steps ─▶ undo ──▶ failed, cancelled
- *        │     └─ any other error, or code that does not fit ─▶ held
- *        └──────────────────────── a retry ◀────────────────────┘
- *
- * Each phase stops when the commit is full, and a timer continues it.
+ * One call of the handler for a run. The handler records what has happened, and `proceed` takes the run as far as one commit allows,
+ * through the phases of stored/phases.ts. Each phase stops when the commit is full, and a timer continues it.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -17,26 +11,27 @@ import {
   type Timer,
   type TimerSetting,
   traceOf,
-} from '../../core/hooks/index.ts';
-import { messageOf, noReplyError, propertiesOf, recordOf, stackOf, UsageError } from '../runs/errors.ts';
-import { hasEnded, idOf, labelOf, ON_FAILURE } from '../runs/run-state.ts';
-import { asStored, check } from '../runs/values.ts';
-import type { CachedRun, RunningAttempt } from './cache.ts';
-import { StepError } from './context.ts';
-import { noteConsumed } from './fit.ts';
-import { stuckText } from './old-rules/dead-letter.ts';
-import { deployFault } from './old-rules/error-classes.ts';
-import { withoutLosers } from './old-rules/lost-waits.ts';
-import { beginRewind, resetSteps } from './old-rules/rewind.ts';
+} from '../../../core/hooks/index.ts';
+import { messageOf, noReplyError, propertiesOf, recordOf, stackOf, UsageError } from '../../runs/errors.ts';
+import { idOf, labelOf, ON_FAILURE } from '../../runs/run-state.ts';
+import { asStored, check } from '../../runs/values.ts';
+import { StepError } from '../context.ts';
+import { stuckText } from '../old-rules/dead-letter.ts';
+import { deployFault } from '../old-rules/error-classes.ts';
+import { withoutLosers } from '../old-rules/lost-waits.ts';
+import { beginRewind, resetSteps } from '../old-rules/rewind.ts';
+import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
+import { noteConsumed } from '../replay/fit.ts';
+import { allowFix, nextLookMs, refuseIfIdle } from '../replay/plain-awaits.ts';
+import type { Replay, Request } from '../replay/replay.ts';
+import { cancelChild } from '../steps/send.ts';
+import { isDeclared, UnsupportedError } from '../steps/step-error.ts';
+import { endNextWait, hasFired } from '../steps/waits.ts';
+import type { Rewind } from '../stored/phases.ts';
+import { RUN_MAX, type Run, type StoredEvent, type StoredStep } from '../stored/run.ts';
 import { awaitsOnFailure, errorOfRun } from './on-failure.ts';
-import { allowFix, nextLookMs, refuseIfIdle } from './plain-awaits.ts';
-import type { Replay, Request } from './replay.ts';
-import { RUN_MAX, type Run, type StoredEvent, type StoredStep } from './run.ts';
-import { cancelChild } from './send.ts';
-import { isDeclared, UnsupportedError } from './step-error.ts';
 import { awaitsReply, stopAfter, stopStep } from './stop.ts';
 import { undoNext } from './undo.ts';
-import { endNextWait, hasFired } from './waits.ts';
 
 /** The maximum size of all replies in one commit. */
 const REPLIES_CHARS_MAX = 26_000_000;
@@ -115,7 +110,7 @@ export class Turn {
   }
 
   /** Releases all that is held. Only a run without a `version` continues after a failure. */
-  retry(): void {
+  retry(rewind: Rewind): void {
     const { run, cached } = this;
     const { head } = run;
     this.timers.retry = null;
@@ -123,10 +118,8 @@ export class Turn {
       delete head.stuck;
       this.#countRetry();
     }
-    const ending = head.undoing ?? head.status;
-    if (run.isVersioned || (ending !== 'failed' && ending !== 'cancelled')) return;
-    // A run that is being undone finishes that first.
-    if (!hasEnded(head)) return void Object.assign(head, { retry: head.retry ?? 'requested' });
+    if (rewind === 'rewindLater') head.retry ??= 'requested';
+    if (rewind !== 'rewind') return;
     const last = run.steps.get(idOf(ON_FAILURE));
     if (last !== undefined) run.remove(last);
     for (const name of ['endedAtMs', 'error', 'stack', 'failure', 'isExpected', 'retry'] as const) delete head[name];
@@ -145,12 +138,13 @@ export class Turn {
 
   /** Stops the whole run until a retry. @param why  says why a deploy is at fault */
   hold(error: unknown, why?: string): void {
-    const { head, start, isVersioned } = this.run;
+    const { head, start } = this.run;
+    const { stopsByLetter } = this.run.rules;
     // A parent workflow keeps waiting, because an error would undo it.
-    const rejectsCallers = !isVersioned && why === undefined && start?.event.workflowcall === undefined;
+    const rejectsCallers = stopsByLetter && why === undefined && start?.event.workflowcall === undefined;
     head.stuck = { error: [why, messageOf(error)].filter(Boolean).join(': '), stack: stackOf(error), rejectsCallers };
-    if (isVersioned && this.run.result === undefined) delete head.hasReturned;
-    if (!isVersioned) this.cached.services.warn('stuck', stuckText(head.stuck), error);
+    if (stopsByLetter) this.cached.services.warn('stuck', stuckText(head.stuck), error);
+    else if (this.run.result === undefined) delete head.hasReturned;
   }
 
   /** Gives all callers the run's result or error. */
@@ -269,19 +263,19 @@ export class Turn {
     const { outcome } = replay;
     const errorOf = (): unknown => replay.misuse ?? propertiesOf(outcome).error;
     const returned = outcome !== null && 'value' in outcome ? outcome : null;
-    const { isVersioned } = this.run;
+    const { holdsErrors } = this.run.rules;
     if (!replay.isRepeating) this.#show(replay);
     allowFix(replay);
     // Nothing is recorded, so the fix is free to take another path from here.
-    if (isVersioned && (returned === null || replay.misuse !== null) && !isDeclared(errorOf()))
+    if (holdsErrors && (returned === null || replay.misuse !== null) && !isDeclared(errorOf()))
       return this.hold(errorOf());
-    const fault = returned === null && !isVersioned ? deployFault(replay, errorOf()) : undefined;
+    const fault = returned === null && !holdsErrors ? deployFault(replay, errorOf()) : undefined;
     if (fault !== undefined) return this.hold(errorOf(), fault);
     if (returned !== null) head.hasReturned = true;
     if (!(await this.#emitRest(replay))) return;
     if (returned !== null && replay.misuse === null) return await this.#onReturn(replay, returned.value);
     const error = errorOf();
-    if (head.hasReturned || error instanceof (isVersioned ? UsageError : UnsupportedError)) return this.hold(error);
+    if (head.hasReturned || error instanceof (holdsErrors ? UsageError : UnsupportedError)) return this.hold(error);
     const step = error instanceof StepError ? error.step : undefined;
     const failure = { error: messageOf(error), stack: stackOf(error), failure: { ...recordOf(error), step } };
     Object.assign(head, { undoing: 'failed' }, failure);
@@ -332,7 +326,7 @@ export class Turn {
     if (awaitsOnFailure(cached)) return;
     Object.assign(head, { status: head.undoing ?? 'done', undoing: undefined, endedAtMs: run.nowMs });
     if (head.status !== 'done' && head.retry === 'requested') {
-      this.retry();
+      this.retry('rewind');
       this.#wakeAtMs = run.nowMs;
       return;
     }

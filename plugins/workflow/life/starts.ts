@@ -1,26 +1,26 @@
 /**
- * What a starting event does (E334):
+ * What a starting event does (E334). A start that the key has had before waits for the same run, and so does any start without
+ * `restart`. For the others, the run's row decides:
  *
- *     the key has            the start
- *     no run                 begins one
- *     this start already     waits for the same run
- *     an ended run           replaces it, with `restart`
- *     an undo under way      runs next, with `restart`
- *     any other run          waits for it, unless its data differs
+ *     begin          begins the key's first run
+ *     join           waits for the open run, unless its data differs
+ *     runNext        runs once the open run is undone
+ *     runNextIfNew   the same, but a request that is repeated after a timeout still waits for the failure
+ *     replace        replaces the ended run
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type CloudEvent, type Handling, RequestError } from '../../core/hooks/index.ts';
-import { cancelText, storedAtMsOf } from '../runs/commands.ts';
-import { noReplyError } from '../runs/errors.ts';
-import { causeOfRun, identityOf, runIdOf } from '../runs/ids.ts';
-import { clearRefusal } from '../runs/refused-start.ts';
-import { hasEnded } from '../runs/run-state.ts';
-import { check, copyOf, sizeOf, writeOutput } from '../runs/values.ts';
+import { type CloudEvent, type Handling, RequestError } from '../../../core/hooks/index.ts';
+import { cancelText, storedAtMsOf } from '../../runs/commands.ts';
+import { noReplyError } from '../../runs/errors.ts';
+import { causeOfRun, identityOf, runIdOf } from '../../runs/ids.ts';
+import { clearRefusal } from '../../runs/refused-start.ts';
+import { hasEnded } from '../../runs/run-state.ts';
+import { check, copyOf, sizeOf, writeOutput } from '../../runs/values.ts';
+import { parentIdOf } from '../steps/ids.ts';
+import type { NewStart, Run, StoredEvent } from '../stored/run.ts';
 import { keepEvent, takeEarlyCancel } from './early-events.ts';
-import { parentIdOf } from './ids.ts';
 import { keepReplaced } from './results.ts';
-import type { NewStart, Run, StoredEvent } from './run.ts';
 import type { Turn } from './turn.ts';
 
 const CALLERS_MAX = 100;
@@ -40,7 +40,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   const { workflow } = turn.cached.services;
   const caller = call.replyLater();
   clearRefusal(head);
-  if (head.status === 'not-started') {
+  if (run.row.start === 'begin') {
     begin(turn, await checked(turn, event, call));
     if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel(cancelText(workflow.cancelOn));
     return addCaller(turn, head.callers, caller);
@@ -53,16 +53,15 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   if (known !== undefined && event.workflowcall !== 'retry')
     return refuse(turn, event, caller, 'it was sent before, and its run has been replaced');
   if (next !== undefined) return joinNext(turn, next, event, caller);
-  // A request that is repeated after a timeout still waits for the failure.
-  const followsFailure = run.isVersioned && head.undoing === 'failed' && (caller === null || !hasSameData(run, event));
-  if (!hasEnded(head) && head.undoing !== 'cancelled' && !followsFailure) {
+  const action = run.row.start;
+  if (action === 'join' || (action === 'runNextIfNew' && caller !== null && hasSameData(run, event))) {
     // A caller that is refused may try again later.
     if (caller === null || hasSameData(run, event)) remember(run, event, head.number);
     return join(turn, event, caller);
   }
   const start = { ...(await checked(turn, event, call)), number: ++head.order };
   remember(run, event, start.number);
-  if (!hasEnded(head)) return setNext(turn, start, caller);
+  if (action !== 'replace') return setNext(turn, start, caller);
   replace(turn, start);
   addCaller(turn, head.callers, caller);
 }
@@ -129,7 +128,8 @@ function join(turn: Turn, event: CloudEvent, caller: string | null): void {
   const { run } = turn;
   const isSame = hasSameData(run, event);
   const isRetry = event.workflowcall === 'retry';
-  if (!isSame && (run.isVersioned || isRetry || caller === null)) return refuse(turn, event, caller, OTHER_DATA);
+  if (!isSame && (run.rules.refusesOtherData || isRetry || caller === null))
+    return refuse(turn, event, caller, OTHER_DATA);
   if (event.workflowundone && run.head.status === 'done' && event.workflowstep !== run.start?.event.workflowstep)
     return refuse(turn, event, caller, UNDONE);
   if (caller === null) {
@@ -144,7 +144,7 @@ function join(turn: Turn, event: CloudEvent, caller: string | null): void {
   // Only a warning: the call may have a timeout, lose a race, or come from the key's last run.
   if (event.workflowparent === parentIdOf(turn.cached.services) && !hasEnded(run.head))
     turn.cached.services.warn('own key', OWN_KEY);
-  if (isRetry) turn.retry();
+  if (isRetry) turn.retry(run.row.repeat);
   addCaller(turn, run.head.callers, caller);
 }
 

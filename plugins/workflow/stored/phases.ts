@@ -1,0 +1,127 @@
+/**
+ * A run's life, as one table of phase by input. The handler, the handle, the page and the commands all ask it.
+ *
+ *     empty ──▶ delayed ──▶ advancing ─┬─ run returns ──────▶ returning ───────────▶ done
+ *                                      ├─ a declared error ─▶ failing (undo) ──────▶ failed
+ *                                      └─ a cancel ─────────▶ cancelling (undo) ───▶ cancelled
+ *
+ * A hold is no phase. An open run can be held in any of them, and a retry continues it there.
+ */
+
+import type { Labels } from '../../../core/hooks/index.ts';
+import type { WorkflowRun } from '../../runs/run-state.ts';
+
+export type Phase =
+  /** The key has only early events, or a refused start. */
+  | 'empty'
+  /** It waits for its `delayMs`. */
+  | 'delayed'
+  | 'advancing'
+  /** These three wait for running steps, and the last two then for their undos. */
+  | 'returning'
+  | 'failing'
+  | 'cancelling'
+  | 'done'
+  | 'failed'
+  | 'cancelled';
+
+/** What decides a run's life. A `RunHead` has it, and so has a whole `WorkflowRun`, which was the state up to data format 6. */
+export interface Life extends Pick<WorkflowRun, 'status' | 'undoing' | 'dueAtMs' | 'version'> {
+  readonly hasReturned?: true;
+  readonly held?: object | undefined;
+  readonly stuck?: object | undefined;
+}
+
+/** Null: nothing happens. */
+export interface Row {
+  /** Of a new start, with `restart`. See starts.ts. */
+  readonly start: 'begin' | 'join' | 'runNext' | 'runNextIfNew' | 'replace';
+  /** Of an event for a `waitFor`. */
+  readonly event: 'keep' | 'ignore';
+  readonly cancel: 'cancel' | 'cancelFailure' | null;
+  /** What a retry does besides releasing a hold. */
+  readonly retry: Rewind;
+  /** The same, for a parent that repeats its `call`. */
+  readonly repeat: Rewind;
+}
+
+/** A run that is being undone finishes that first. */
+export type Rewind = 'rewind' | 'rewindLater' | null;
+
+/** All that differs between runs with and without a `version`. */
+export interface Rules {
+  readonly table: Readonly<Record<Phase, Row>>;
+  /** An error that is not declared holds the run. Otherwise it fails the step or the run. */
+  readonly holdsErrors: boolean;
+  /** A run that cannot continue is not shown as held. Its next timer becomes a dead letter. */
+  readonly stopsByLetter: boolean;
+  /** Each replay checks that the code fits the run, and awaits only steps. */
+  readonly checksCode: boolean;
+  /** A request that starts it with other data is refused. Otherwise it gets the run's result. */
+  readonly refusesOtherData: boolean;
+}
+
+// biome-ignore format: a table
+const TABLE = {
+  empty:      { start: 'begin',        event: 'keep',   cancel: null,     retry: null, repeat: null },
+  delayed:    { start: 'join',         event: 'keep',   cancel: 'cancel', retry: null, repeat: null },
+  advancing:  { start: 'join',         event: 'keep',   cancel: 'cancel', retry: null, repeat: null },
+  returning:  { start: 'join',         event: 'ignore', cancel: null,     retry: null, repeat: null },
+  failing:    { start: 'runNextIfNew', event: 'ignore', cancel: null,     retry: null, repeat: null },
+  cancelling: { start: 'runNext',      event: 'ignore', cancel: null,     retry: null, repeat: null },
+  done:       { start: 'replace',      event: 'ignore', cancel: null,     retry: null, repeat: null },
+  failed:     { start: 'replace',      event: 'ignore', cancel: null,     retry: null, repeat: null },
+  cancelled:  { start: 'replace',      event: 'ignore', cancel: null,     retry: null, repeat: null },
+} as const satisfies Rules['table'];
+
+/** Without a `version`, a retry rewinds a failed run. So that keeps its events, and only a cancel makes it final. */
+// biome-ignore format: a table
+const OLD_TABLE = {
+  ...TABLE,
+  failing:    { start: 'join',    event: 'keep',   cancel: 'cancelFailure', retry: 'rewindLater', repeat: 'rewindLater' },
+  cancelling: { start: 'runNext', event: 'ignore', cancel: null,            retry: null,          repeat: 'rewindLater' },
+  failed:     { start: 'replace', event: 'keep',   cancel: 'cancelFailure', retry: 'rewind',      repeat: 'rewind' },
+  cancelled:  { start: 'replace', event: 'ignore', cancel: null,            retry: null,          repeat: 'rewind' },
+} as const satisfies Rules['table'];
+
+const RULES: Rules = {
+  table: TABLE,
+  holdsErrors: true,
+  stopsByLetter: false,
+  checksCode: true,
+  refusesOtherData: true,
+};
+/** The folder old-rules has their code. */
+const OLD_RULES: Rules = {
+  table: OLD_TABLE,
+  holdsErrors: false,
+  stopsByLetter: true,
+  checksCode: false,
+  refusesOtherData: false,
+};
+
+export function rulesOf({ version }: Life): Rules {
+  return version === undefined ? OLD_RULES : RULES;
+}
+
+export function phaseOf({ status, undoing, hasReturned, dueAtMs }: Life): Phase {
+  if (status === 'not-started') return 'empty';
+  if (status !== 'running' && status !== 'held') return status;
+  if (undoing !== undefined) return undoing === 'failed' ? 'failing' : 'cancelling';
+  if (hasReturned) return 'returning';
+  return dueAtMs === undefined ? 'advancing' : 'delayed';
+}
+
+export function rowOf(life: Life): Row {
+  return rulesOf(life).table[phaseOf(life)];
+}
+
+/** Whether this command would change the run. */
+export function takes(life: Life, command: 'retry' | 'cancel'): boolean {
+  return rowOf(life)[command] !== null || (command === 'retry' && (life.held ?? life.stuck) !== undefined);
+}
+
+/** `retryRun` and the page set the label `status` with their timer `retry`, so that nobody sees the old failure until that fires. */
+export function isRetried(life: Life, labels: Labels): boolean {
+  return labels.status === 'running' && (life.held !== undefined || rowOf(life).retry === 'rewind');
+}
