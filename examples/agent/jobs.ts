@@ -14,8 +14,7 @@ export const document = defineWorkflow({
   name: 'document',
   version: 1,
   input: z.array(z.string()),
-  run: ({ data: texts }, { key, map, call }) =>
-    map(texts, (data, n) => call(`section ${n}`, 'section', { type: 'start', partitionkey: `${key}/${n}`, data })),
+  run: ({ data: texts }, { map, child }) => map(texts, (text, n) => child(`section ${n}`, section, text)),
 });
 
 export const section = defineJob({

@@ -37,7 +37,8 @@ const routes = new Hono()
   .put('/documents/:name', upload)
   .get('/documents/:name', async (c) => {
     const run = await documents.get(keyOf(c));
-    const sections = await app.countStates('section', { prefix: `${keyOf(c)}/`, by: 'status' });
+    // A child's key begins with its parent's key and its name.
+    const sections = await app.countStates('section', { prefix: `${keyOf(c)}~section `, by: 'status' });
     return c.json({ status: run?.status, sections, summaries: run?.result });
   })
   .delete('/account', async (c) => c.json(await app.erase({ prefix: `${tenantOf(c)}/` })))

@@ -9,6 +9,9 @@ export function orderConfig(options: { readonly graceMs: number }) {
     strict: true,
     ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
     propagator: { use: 'log', options: { keepHandledMs: 7 * 86_400_000 } },
-    pipelines: [{ name: 'orders', topic: orders.name, handler }],
+    pipelines: [
+      { name: 'orders', topic: orders.name, handler },
+      { name: 'shipping', topic: 'shipping', handler: new URL('./shipping.ts', import.meta.url).href },
+    ],
   });
 }

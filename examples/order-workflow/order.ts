@@ -4,6 +4,7 @@ import { NonRetryableError } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { z } from 'zod';
 import { bank, warehouse } from './services.ts';
+import shipping from './shipping.ts';
 import { orders } from './topics.ts';
 
 const DAY = 86_400_000;
@@ -15,12 +16,16 @@ export default defineWorkflow({
   startOn: 'placed',
   cancelOn: 'cancelled',
   options: z.object({ graceMs: z.number() }),
-  async run({ data }, { key, options, step, sleep, waitFor, race }) {
+  async run({ data }, { key, options, step, sleep, waitFor, race, child }) {
     await step('reserve', () => warehouse.reserve(key, data), { undo: () => warehouse.release(key) });
     await step('charge', ({ id }) => bank.charge(id, data), { undo: (_receipt, { stepId }) => bank.refund(stepId) });
     const { winner } = await race({ approved: () => waitFor('approved'), late: () => sleep('deadline', 3 * DAY) });
     if (winner === 'late') throw new NonRetryableError('not approved in time');
-    await sleep('grace', options.graceMs);
-    return await step('ship', ({ signal }) => warehouse.ship(key, signal), { attempts: 10 });
+    return await child(
+      'ship',
+      shipping,
+      { order: key, graceMs: options.graceMs },
+      { undo: () => warehouse.recall(key) },
+    );
   },
 });

@@ -6,6 +6,7 @@ import type { Order } from './topics.ts';
 export const warehouse = {
   reserve: async (order: string, { item }: Order) => console.log(`reserved ${item} for ${order}`),
   release: async (order: string) => console.log(`released the goods of ${order}`),
+  recall: async (order: string) => console.log(`recalled the parcel of ${order}`),
   async ship(order: string, signal: AbortSignal) {
     await setTimeout(10, undefined, { signal });
     console.log(`shipped ${order}`);

@@ -3,6 +3,7 @@
 import type { TaskError } from '../../core/hooks/index.ts';
 import { DECLARED, SKIPPED } from '../runs/attempts.ts';
 import { failureOf, USAGE_CODE } from '../runs/errors.ts';
+import { isOwned } from '../runs/owner.ts';
 import type { OutcomeInput } from './inputs.ts';
 import { rowOf } from './phases.ts';
 import { type Calls, type Job, TASKS } from './record.ts';
@@ -66,6 +67,8 @@ function cancelFailure(_: Turn, job: Job, why: string): void {
 export function retry(turn: Turn, job: Job): void {
   const action = rowOf(job.phase).retry;
   if (action === null) return;
+  // Its parent has had the failure, so nobody would own the work.
+  if (isOwned(job.start.event) && action !== 'release' && !job.run?.isExhausted) return;
   turn.hasActed = true;
   turn.voidsRetry = true;
   if (action === 'retryLater') return void Object.assign(job, { wantsRetry: true });

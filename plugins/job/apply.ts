@@ -5,6 +5,7 @@
 
 import { RequestError } from '../../core/hooks/index.ts';
 import type { Conditions } from '../runs/commands.ts';
+import { isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
@@ -48,10 +49,11 @@ function onRefusal(turn: Turn, error: string): void {
   if (shownRefusal(turn.record) !== undefined) turn.clearsStream = true;
 }
 
-function onCancel(turn: Turn, job: Job, { why, conditions, at, withdraws }: CancelInput): void {
+function onCancel(turn: Turn, job: Job, { why, conditions, at, withdraws, ofParent }: CancelInput): void {
   const { record } = turn;
   const { next } = record;
   if (!hasStatus(job, conditions)) return;
+  if (ofParent !== undefined && !isSameChild(ofParent, job.start.event)) return;
   if (withdraws !== undefined && withdraws !== (next ?? job).start.event.withdrawid) return;
   // A bulk cancel spares what was started after it began. An offset beyond its own is from before a move of the topic.
   const isLater = ({ offset = -1 }: Start) =>

@@ -135,7 +135,7 @@ export function defineJob<
   return warnOfUnknownOptions(runPluginOf(definition, handler, true), definition, known);
 }
 
-type OwnOptions = Pick<JobOptions, 'keepMs' | 'timeoutMs' | 'ifOpen'>;
+type OwnOptions = Pick<JobOptions, 'retry' | 'keepMs' | 'timeoutMs' | 'ifOpen'>;
 
 function keepTimesOf({ keepMs = WEEK_MS }: OwnOptions): KeepTimes {
   if (typeof keepMs !== 'object') return { done: keepMs, failed: keepMs };
@@ -145,6 +145,7 @@ function keepTimesOf({ keepMs = WEEK_MS }: OwnOptions): KeepTimes {
 function faultIn(options: OwnOptions): string | null {
   const { keepMs, timeoutMs = TIMEOUT_MS, ifOpen = 'update' } = options;
   if (!(Number.isInteger(timeoutMs) && timeoutMs > 0)) return `needs a whole timeoutMs above 0, found ${timeoutMs}`;
+  if (options.retry?.thenEveryMs !== undefined) return 'is never held, so it has no thenEveryMs: raise its attempts';
   if (!IF_OPEN.includes(ifOpen))
     return `needs one of ${IF_OPEN.join(', ')} for ifOpen, found ${JSON.stringify(ifOpen)}`;
   const unknown = typeof keepMs === 'object' ? faultInOptions(keepMs, ['done', 'failed']) : null;

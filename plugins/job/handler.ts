@@ -18,6 +18,7 @@ import { COMMANDS, cancelText, isCommand, isCommandFor, type RunOutcome } from '
 import type { WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
 import { dropOutcomes, keepOutcome, lostOutcome, OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
+import { isOwned } from '../runs/owner.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { check, copyOf, writeOutput } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
@@ -26,6 +27,7 @@ import { callOnFailure, callRun, type JobDefinition } from './attempt.ts';
 import { commandOf, type Input, ifOpenIn, type OutcomeInput, startOf, type TaskData } from './inputs.ts';
 import { moveLargeValues } from './large-values.ts';
 import { load, loadNow } from './load.ts';
+import { awaitEnd, noteOwner, tellParent } from './parent.ts';
 import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, labelsOf, TASKS, timersOf } from './record.ts';
 import { addAsker, answerAskers, outcomeOf, outcomeOfJob, repliesToCallers, replyOf } from './replies.ts';
@@ -69,6 +71,7 @@ export class JobHandler {
     if (event.type === COMMANDS.result) return this.#onAsk(call);
     const command = commandOf(call);
     if (command === null) return this.#onOtherEvent(event, call);
+    if (isOwned(event)) return this.#apply(call, command, (turn) => awaitEnd(turn, event, call.replyLater()));
     return this.#apply(call, command, ({ replies, hasActed = false }) => {
       if (isCommand(event)) replies.push({ to: call.replyLater(), reply: hasActed });
       else if (!hasActed) this.#ignore(event, call);
@@ -82,7 +85,8 @@ export class JobHandler {
     const start = (output?: ReturnType<typeof writeOutput>): Result => {
       const reading = { pipeline: this.#context.pipeline, nowMs: this.#context.clock.now(), ifOpen };
       const caller = call.replyLater();
-      return this.#apply(call, startOf(call, reading, { caller, output: output === 'same' ? undefined : output }));
+      const given = startOf(call, reading, { caller, output: output === 'same' ? undefined : output });
+      return this.#apply(call, given, isOwned(event) ? (turn) => noteOwner(turn, caller) : undefined);
     };
     if (input === undefined) return start();
     const data = copyOf(event.data);
@@ -222,6 +226,7 @@ export class JobHandler {
     if (turn.hasIgnored)
       this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
     if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
+    tellParent(turn, before?.job);
     for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
     const result = job?.result?.value;
     const entries = {

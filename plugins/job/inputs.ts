@@ -4,6 +4,7 @@ import type { CloudEvent, Delivery, TaskOutcome } from '../../core/hooks/index.t
 import { COMMANDS, type Conditions, cancelText, storedAtMsOf } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { runIdOf } from '../runs/ids.ts';
+import { isOwned } from '../runs/owner.ts';
 import { copyOf, type SchemaOutput } from '../runs/values.ts';
 import { IF_OPEN, type IfOpen } from './phases.ts';
 import type { Start } from './record.ts';
@@ -37,6 +38,8 @@ export interface CancelInput {
   readonly at?: Pick<Delivery, 'partition' | 'offset'>;
   /** For the `cancelWith` of a workflow's call: it covers only the start of that call. */
   readonly withdraws?: unknown;
+  /** The event, if it comes from the job's parent. */
+  readonly ofParent?: CloudEvent | undefined;
 }
 
 export interface OutcomeInput {
@@ -92,7 +95,13 @@ export function commandOf({ event, partition, offset }: Delivery): Input | null 
   const conditions: Conditions = propertiesOf(event.data);
   if (type === COMMANDS.retry) return { type: 'retry', conditions };
   if (type === COMMANDS.cancel)
-    return { type: 'cancel', why: cancelText(undefined), conditions, at: { partition, offset } };
+    return {
+      type: 'cancel',
+      why: cancelText(undefined),
+      conditions,
+      at: { partition, offset },
+      ofParent: isOwned(event) ? event : undefined,
+    };
   // A job has no `cancelOn`, so it takes any `cancelWith` of the call that has started it.
   return withdraws === undefined ? null : { type: 'cancel', why: cancelText(type), conditions: {}, withdraws };
 }

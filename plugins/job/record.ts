@@ -70,6 +70,8 @@ export interface Job extends Next {
   retries?: number | undefined;
   /** It is retried once `onFailure` has ended. */
   wantsRetry?: true | undefined;
+  /** For a child: the one of its `callers` that is its parent's latest request. */
+  owner?: string;
   /** The number of a postponed job whose place it has taken. */
   tookOver?: number | undefined;
 }

@@ -4,6 +4,7 @@ import { faultInReply, type LaterReply, RequestError } from '../../core/hooks/in
 import type { RunOutcome } from '../runs/commands.ts';
 import { errorOf, noReplyError } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
+import { NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
 import type { ErrorRecord } from '../runs/run-state.ts';
 import { isExhausted } from './actions.ts';
@@ -52,7 +53,9 @@ export function repliesToCallers(job: Job): LaterReply[] {
   if (phase === 'failed') {
     // The reason `dead-letter` holds a workflow that has called it.
     const failure = new RequestError(isExhausted(job) ? 'dead-letter' : 'failed', error);
-    return callers.map((to) => ({ to, error: Object.assign(failure, { cause: errorOfJob(job) }) }));
+    const isAwaited = isExhausted(job) && job.start.event.workflowcall !== undefined;
+    const cause = Object.assign(errorOfJob(job), isAwaited && { name: NOTICES.failedJob });
+    return callers.map((to) => ({ to, error: Object.assign(failure, { cause }) }));
   }
   const reply = job.result?.value;
   const json = JSON.stringify(reply) ?? '';

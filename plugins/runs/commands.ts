@@ -15,6 +15,12 @@ export const COMMANDS = {
 export interface Conditions {
   readonly status?: WorkflowRun['status'] | undefined;
   readonly keepRunning?: boolean | undefined;
+  /** A cancel acts only on a run with a pending step that has this label, without its number. */
+  readonly step?: string | undefined;
+  /** False: a cancel ends the run without further undos. */
+  readonly undo?: boolean | undefined;
+  /** A retry gives a held run this version first. */
+  readonly version?: number | undefined;
   /** The partitions' end offsets when a bulk cancel began. Runs that were started after them are not cancelled. */
   readonly ends?: Readonly<Record<string, number>> | undefined;
 }

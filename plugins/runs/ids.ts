@@ -13,7 +13,9 @@ export function runIdOf(pipeline: string, { topic, key, event }: Delivery): stri
   const id = event.workflowcall === undefined ? event.id : String(event.redriveof ?? event.id);
   // A child takes its id from its parent's call. A copy of that event does not.
   const ofCall = emitIdOf({ ...event, id }, topic) === id ? event.workflowstep : undefined;
-  return digestOf(pipeline, key ?? '', event.source, ofCall ?? id);
+  // The key of a `child` depends on when its parent began.
+  const ownKey = event.workflowowned !== undefined && ofCall !== undefined ? '' : key;
+  return digestOf(pipeline, ownKey ?? '', event.source, ofCall ?? id);
 }
 
 export function causeOfRun({ topic, offset, event }: Delivery): string {

@@ -1,6 +1,6 @@
 /** Checks the names and options that a workflow passes. Each check returns what is wrong, or null. */
 
-const RETRY_NUMBERS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs'];
+const RETRY_NUMBERS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs', 'thenEveryMs'];
 export const RETRY_OPTIONS = [...RETRY_NUMBERS, 'onExhausted'];
 const NUMBERS = [...RETRY_NUMBERS, 'ms', 'keepMs', 'time'];
 /** A thousand years: a timer's time must have a year of four digits. */
@@ -29,6 +29,7 @@ export function faultInNumbers(options: object): string | null {
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || !NUMBERS.includes(name)) continue;
     if (name === 'attempts' && !(value >= 1)) return `needs at least 1 for attempts, found ${value}`;
+    if (name === 'thenEveryMs' && !(value > 0)) return `needs a thenEveryMs above 0, found ${value}`;
     if (typeof value !== 'number' || (name !== 'attempts' && !(Math.abs(value) <= DURATION_MAX_MS)))
       return `needs a finite number for ${name}, found ${typeof value === 'number' ? value : `a ${typeof value}`}`;
   }

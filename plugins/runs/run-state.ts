@@ -32,10 +32,10 @@ export interface UndoRecord extends Attempts {
   status: 'pending' | 'done' | 'failed' | 'stuck';
 }
 
-/** One call of `step`, `sleep`, `waitFor`, `emit` or `call`. */
+/** One call of `step`, `sleep`, `waitFor`, `emit`, `call` or `child`. */
 export interface StepRecord extends Attempts {
   /** Absent for `step`. */
-  readonly kind?: 'sleep' | 'waitFor' | 'emit' | 'call' | undefined;
+  readonly kind?: 'sleep' | 'waitFor' | 'emit' | 'call' | 'child' | undefined;
   /** For `waitFor`, the event's type. */
   readonly name: string;
   /** Counts a name that repeats. Absent for the first. */
@@ -56,7 +56,7 @@ export interface StepRecord extends Attempts {
   isHeld?: true;
   /** It had not ended when its branch lost a `race`. */
   hasLost?: true | undefined;
-  /** For a call: where its event went. */
+  /** For a call or a child: where its event went. */
   child?: { readonly topic: string; readonly key?: string | undefined; readonly pipeline?: string | undefined };
   /** The step was given an `undo`. */
   hasUndo?: true;
@@ -110,7 +110,7 @@ export interface WorkflowRun<Result = unknown> {
   version?: number | undefined;
   /** It comes from `defineJob`. */
   isJob?: true | undefined;
-  /** The run whose `call` has started it. `pipeline` is the first name that its pipeline had. */
+  /** The run whose `child` or `call` has started it. `pipeline` is the first name that its pipeline had. */
   parent?: { readonly pipeline: string; readonly key: string };
   /** What `run` has last passed to `show`. */
   shown?: unknown;

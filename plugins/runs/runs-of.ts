@@ -71,6 +71,14 @@ export interface RunStreamOptions {
 export interface CancelOptions {
   /** Spares the runs that are in a step. Default false. */
   readonly keepRunning?: boolean | undefined;
+  /** With false, the run and its children end without further undos, also if they are being undone. Default true. */
+  readonly undo?: boolean | undefined;
+}
+
+/** The options of `retry`. */
+export interface RetryRunOptions {
+  /** Gives held runs this version first: for those that began under a deploy that forgot to raise it. */
+  readonly version?: number | undefined;
 }
 
 /**
@@ -204,9 +212,9 @@ export class Runs<Data = unknown, Result = unknown> {
   /** Cancels the matching runs whose starts were stored before the call: by default, the unfinished ones, and failed ones without a `version`. @returns how many */
   cancel(which: RunSelection & CancelOptions, options?: CancelOptions): Promise<number>;
   async cancel(which: string | (RunSelection & CancelOptions), options: CancelOptions = {}): Promise<unknown> {
-    check('cancel', options, ['keepRunning']);
+    check('cancel', withoutUndo(options), ['keepRunning', 'undo']);
     if (typeof which !== 'string') {
-      checkSelection('cancel', which, ['keepRunning']);
+      checkSelection('cancel', withoutUndo(which), ['keepRunning', 'undo']);
       // A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs.
       const usual = ['held', 'running', ...(this.#definition.runs?.isJob ? [] : ['failed'])];
       return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, usual);
@@ -226,12 +234,17 @@ export class Runs<Data = unknown, Result = unknown> {
    * @returns how many
    * @throws RangeError if you name a key that has nothing to retry
    */
-  async retry(which: string | RunSelection): Promise<number> {
+  async retry(which: string | RunSelection, options: RetryRunOptions = {}): Promise<number> {
+    // `retry` may be passed to `map`, which gives it an index.
+    if (typeof options === 'object') check('retry', options, this.#definition.runs?.isJob ? [] : ['version']);
+    const { version } = { ...options };
+    if (version !== undefined && !(Number.isSafeInteger(version) && version >= 1))
+      throw new RangeError(`retry needs a whole number from 1 as its version, found ${JSON.stringify(version)}`);
     if (typeof which !== 'string') {
       checkSelection('retry', which, []);
-      return await this.#commandAll(COMMANDS.retry, which, ['failed', 'held']);
+      return await this.#commandAll(COMMANDS.retry, { ...which, version }, ['failed', 'held']);
     }
-    if (await this.#queries.request(which, COMMANDS.retry, {})) return 1;
+    if (await this.#queries.request(which, COMMANDS.retry, { version })) return 1;
     const run = await this.get(which);
     if (run && isShownRefusal(run)) throw new RangeError(`${this.#queries.nameOf(which)} ${REDRIVE_ADVICE}`);
     throw new RangeError(
@@ -306,13 +319,18 @@ export class Runs<Data = unknown, Result = unknown> {
   }
 
   /** @param usual  the statuses that it looks at, unless the selection has a status or a phase */
-  async #commandAll(type: string, which: RunSelection & CancelOptions, usual: readonly string[]): Promise<number> {
+  async #commandAll(
+    type: string,
+    which: RunSelection & CancelOptions & RetryRunOptions,
+    usual: readonly string[],
+  ): Promise<number> {
+    const { undo, version } = which;
     const ends = await this.#runtime.catchUp(this.#pipeline);
     const commands: (readonly [key: string, Conditions])[] = [];
     let count = 0;
     const flush = async (): Promise<void> => {
       const send = ([key, conditions]: (typeof commands)[number]) =>
-        this.#queries.request(key, type, { ...conditions, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
+        this.#queries.request(key, type, { ...conditions, undo, version, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
       count += (await Promise.all(commands.splice(0).map(send))).filter(Boolean).length;
     };
     for await (const command of this.#commandsFor(type, which, usual))
@@ -376,6 +394,13 @@ function bytesOf(data: unknown): number {
 function check(method: string, options: unknown, known: readonly string[]): void {
   const fault = faultInOptions(options, known);
   if (fault !== null) throw new TypeError(`${method} ${fault}`);
+}
+
+/** Checks a cancel's `undo`, and clears it for `check`, which knows it as a step's function. */
+function withoutUndo<Options extends CancelOptions>(options: Options): Options {
+  if (options?.undo === undefined) return options;
+  if (typeof options.undo !== 'boolean') throw new TypeError('cancel needs true or false for undo');
+  return { ...options, undo: undefined };
 }
 
 /** A misspelled filter would select everything. */

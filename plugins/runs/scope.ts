@@ -25,6 +25,8 @@ export interface Branch {
   hasLost?: true;
   /** It has settled or lost. */
   isOver?: true;
+  /** For an item of `map` that can give up its slot. */
+  readonly onHeld?: (() => void) | undefined;
   /** Its waits that have taken events. */
   readonly taken: string[];
 }

@@ -2,6 +2,7 @@
 
 import type { CloudEvent, EventInitOf, PluginLog, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { StepCall, StepContext, StepRetry, Stored, WithGet } from '../runs/context.ts';
+import type { RunPlugin } from '../runs/definition.ts';
 
 /** The options of `step`. */
 export interface StepOptions<Result = unknown> extends StepRetry {
@@ -26,6 +27,18 @@ export interface CallOptions<Reply = unknown> extends Pick<StepRetry, 'onExhaust
   readonly timeoutMs?: number | undefined;
   /** The pipeline that replies, if several read the topic. */
   readonly pipeline?: string | undefined;
+}
+
+/** The options of `child`. */
+export interface ChildOptions<Result = unknown> {
+  /** Reverses a child that has finished, if the run fails or is cancelled, or no longer waits for it. Any other child undoes itself. */
+  undo?(result: Result | undefined, call: WithGet<StepCall> & { readonly stepId: string }): unknown;
+  /** After this time the child is cancelled. Once it has ended, `run` gets a `StepError`. Default: no limit. */
+  readonly timeoutMs?: number | undefined;
+  /** The child's pipeline, if several read its topic. */
+  readonly pipeline?: string | undefined;
+  /** The child's topic, if the configuration names it otherwise than its definition. */
+  readonly topic?: string | undefined;
 }
 
 /** The options of `waitFor`. */
@@ -103,8 +116,19 @@ export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>>
   [Name in keyof Branches]: { readonly winner: Name; readonly value: Awaited<ReturnType<Branches[Name]>> };
 }[keyof Branches];
 
-/** The second argument of `run`: a `FullContext` whose steps and undos can read live configuration with `get`. */
+/** The second argument of `run`: a `FullContext` with `child`, whose steps and undos can read live configuration with `get`. */
 export interface LiveContext<Options = undefined> extends FullContext<Options> {
+  /**
+   * Runs a workflow or a job under a new key, and resolves with its result. If that fails, it throws a `StepError`. This run owns
+   * the child: it cancels one that it no longer waits for, and never ends before it.
+   */
+  child<Data, Result>(
+    name: string,
+    definition: RunPlugin<Data, Result>,
+    ...rest: undefined extends Data
+      ? [data?: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
+      : [data: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
+  ): Promise<Result>;
   /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
   step<Result>(
     name: string,

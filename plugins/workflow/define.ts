@@ -115,10 +115,12 @@ export function defineWorkflow<
 function faultIn({
   startOn = 'start',
   cancelOn,
-  version = 1,
-}: Pick<WorkflowSettings, 'startOn' | 'cancelOn' | 'version'>): string | null {
+  version,
+  retry,
+}: Pick<WorkflowSettings, 'startOn' | 'cancelOn' | 'version' | 'retry'>): string | null {
   if (cancelOn !== undefined && (typeof cancelOn !== 'string' || cancelOn === startOn))
     return 'needs an event type for cancelOn that differs from startOn';
+  if (version === undefined) return retry?.thenEveryMs === undefined ? null : 'needs a version for thenEveryMs';
   if (!(Number.isSafeInteger(version) && version >= 1))
     return `needs a whole number from 1 as its version, found ${JSON.stringify(version)}`;
   return null;

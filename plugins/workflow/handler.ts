@@ -23,8 +23,9 @@ import { skipped } from '../runs/attempts.ts';
 import { COMMANDS, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
 import type { WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
+import { isOwned } from '../runs/owner.ts';
 import { noteRefusal, showsRefusal } from '../runs/refused-start.ts';
-import { hasEnded, idOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
+import { hasEnded, idOf, labelOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
@@ -32,6 +33,7 @@ import { commandOfEvent, commandOfTimer, obey } from './life/commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent } from './life/early-events.ts';
 import { awaitNewerCode, lookForNewerCode } from './life/newer-runs.ts';
 import { onFailureStep } from './life/on-failure.ts';
+import { obeyParent, tellParent } from './life/parent.ts';
 import { askForResult, giveResults } from './life/results.ts';
 import { beginNext, keepsEventForNext, recordStart } from './life/starts.ts';
 import { Turn } from './life/turn.ts';
@@ -39,11 +41,12 @@ import { endUndo, findUndo } from './life/undo.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { type CachedRun, RunCache } from './replay/cache.ts';
 import type { Workflow } from './replay/replay.ts';
+import { hearChild } from './steps/child.ts';
 import { endCall } from './steps/send.ts';
 import { endStep, Step } from './steps/step.ts';
 import { brokenInvariants } from './stored/invariants.ts';
 import { isRetried, rowOf, rulesOf } from './stored/phases.ts';
-import type { RunHead, StoredStep, TaskData } from './stored/run.ts';
+import type { Run, RunHead, StoredStep, TaskData } from './stored/run.ts';
 
 const NOT_AWAITED = 'its run no longer waits for it';
 /** The cached run may be ahead of its commits, or have an outcome that a rebalance has discarded. Only the next turn can tell. */
@@ -60,6 +63,7 @@ export class WorkflowHandler {
   readonly #context: HandlerContext;
   readonly #cache: RunCache;
   readonly #warn: WarnOfKey;
+  #hasExplained = false;
 
   constructor(workflow: Workflow, context: HandlerContext) {
     this.#workflow = workflow;
@@ -102,8 +106,10 @@ export class WorkflowHandler {
     const { run: wanted }: { readonly run?: number } = propertiesOf(event.data);
     // Before the start, `cancelOn` is an early event.
     const command = commandOfEvent(call, run.phase === 'empty' ? undefined : cancelOn);
+    if (type === startOn && !isOwned(event)) this.#explainOldRules();
     if (type === startOn) await recordStart(turn, event, call);
     else if (type === COMMANDS.result) await askForResult(turn, call.replyLater() ?? '', wanted, call.entries);
+    else if (command !== null && isOwned(event)) obeyParent(turn, command, event, call.replyLater());
     else if (command !== null) {
       const hasActed = obey(turn, command);
       if (isCommand(event)) replies.push({ to: call.replyLater(), reply: hasActed });
@@ -111,6 +117,15 @@ export class WorkflowHandler {
     } else if (run.row.event === 'ignore' && !keepsEventForNext(run)) this.#ignore(event, call);
     else return false;
     return true;
+  }
+
+  #explainOldRules(): void {
+    const { name, version } = this.#workflow;
+    if (version !== undefined || this.#hasExplained) return;
+    this.#hasExplained = true;
+    this.#context.log.info(
+      `workflow ${name} has no version, so an outage or a bug undoes its runs. With version: 1, they wait for a retry`,
+    );
   }
 
   #ignore({ type }: CloudEvent, { key }: Call): void {
@@ -254,6 +269,7 @@ export class WorkflowHandler {
         trace === undefined || trace === traceIdOf(call.event) ? 'same trace' : 'other trace',
       );
       run.nowMs = this.#context.clock.now();
+      const before = { owner: run.head.owner, held: run.head.held };
       // A repair may have broken some.
       const wereBroken = brokenInvariants(run);
       if (isRetried(run.head, call.labels)) turn.retry(run.row.retry);
@@ -263,16 +279,15 @@ export class WorkflowHandler {
       awaitNewerCode(turn, wasStuck);
       giveResults(turn);
       if (beginNext(turn)) await turn.proceed();
+      tellParent(turn, before);
       const broken = brokenInvariants(run).find((name) => !wereBroken.includes(name));
       // Nothing is committed, and `onFailure` holds the run.
       if (broken !== undefined)
         throw new UsageError(`a bug in Threadkeeper would break the rule "${broken}": please report it`);
       const result = turn.result();
-      const { held, stuck, version } = run.head;
-      if (held && held.error !== wasHeld) {
-        const until = stuck?.lookAfterMs ? `a process with version ${version} has it` : 'you retry or cancel it';
-        this.#warn(key, `held ${held.step}`, `it is held until ${until}: ${held.error}`, held);
-      }
+      const { held } = run.head;
+      if (held && held.error !== wasHeld)
+        this.#warn(key, `held ${held.step}`, `it is held until ${wayOutOf(run)}: ${held.error}`, held);
       cached.token = run.head.token;
       this.#cache.keep(key, cached);
       return run.head.status === 'not-started' && run.early.size === 0 && !showsRefusal(run.head)
@@ -281,12 +296,18 @@ export class WorkflowHandler {
     });
   }
 
-  #recordOutcome({ run, cached: { replay } }: Turn, outcome: TaskOutcome): void {
+  #recordOutcome({ run, cached: { replay, services } }: Turn, outcome: TaskOutcome): void {
     const record = run.stepOf(outcome.data as TaskData | undefined);
     if (record === undefined) return;
     if (record.undo !== undefined) return endUndo(run, record, outcome);
-    if (record.kind === 'call') endCall(run, record, outcome);
+    if (record.kind === 'child') hearChild(run, record, outcome);
+    else if (record.kind === 'call') endCall(run, record, outcome);
     else endStep(run, record, outcome);
+    if (record.hasLost && record.status === 'done')
+      services.warn(
+        'late step',
+        `${labelOf(record)} has succeeded after its branch lost a race. It is undone only if the run is`,
+      );
     const request = replay?.requests.get(idOf(record));
     if (request !== undefined) replay?.update(request);
   }
@@ -298,6 +319,14 @@ export class WorkflowHandler {
     if (isTested || (cached.isInOtherTrace && caller === 'same trace')) cached.replay = null;
     if (cached.replay === null) cached.isInOtherTrace = caller === 'other trace';
   }
+}
+
+/** What ends a run's hold. */
+function wayOutOf({ head: { stuck, undoing, version }, held: [step] }: Run): string {
+  if (stuck?.lookAfterMs) return `a process with version ${version} has it`;
+  if (undoing) return 'you retry it, or cancel it with undo: false';
+  if (stuck === undefined && step?.kind === 'child') return 'you retry it or its child, or cancel it';
+  return stuck === undefined && step?.thenEveryMs ? 'its step succeeds' : 'you retry or cancel it';
 }
 
 /** The runtime has checked the state with `RUN_SCHEMA`. */

@@ -19,6 +19,7 @@ export type {
 } from '../runs/run-state.ts';
 export {
   type CancelOptions,
+  type RetryRunOptions,
   type RunSelection,
   type RunStreamOptions,
   type Runs,
@@ -27,6 +28,7 @@ export {
 } from '../runs/runs-of.ts';
 export {
   type CallOptions,
+  type ChildOptions,
   type FullContext,
   type LiveContext,
   type RaceResult,

@@ -66,7 +66,7 @@ function newRun({ name, version }: Definition, { pipeline, nowMs }: CurrentKey, 
 /** An open run ends only after its undo, and a cancel can come too late. So this shows it as being cancelled. */
 function cancelled(run: WorkflowRun, why: string): WorkflowRun {
   const action = rowOf(run).cancel;
-  if (action === 'cancelFailure' && hasEnded(run))
+  if (action === 'cancelEnding' && hasEnded(run))
     return { ...run, status: 'cancelled', error: `${run.error}; then ${why}` };
   if (action !== 'cancel') return run;
   return { ...run, status: 'running', undoing: 'cancelled', error: why, stack: undefined, dueAtMs: undefined };

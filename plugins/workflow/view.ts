@@ -184,7 +184,16 @@ function store(run: Run, shown: WorkflowRun, isOld: boolean): void {
   if (given.version !== undefined) head.version = given.version;
   if (!isDeepStrictEqual(given.shown, run.extras.shown?.value)) run.setExtra('shown', { value: given.shown });
   if (given.status !== head.status || given.undoing !== head.undoing || given.id !== head.id)
-    for (const name of ['hasReturned', 'isCancelling', 'isExpected', 'retry', 'stuck', 'stack', 'failure'] as const)
+    for (const name of [
+      'hasReturned',
+      'isCancelling',
+      'skipsUndo',
+      'isExpected',
+      'retry',
+      'stuck',
+      'stack',
+      'failure',
+    ] as const)
       delete head[name];
   for (const name of HEAD) Object.assign(head, { [name]: given[name] });
   if (head.status === 'running' && head.undoing === undefined) delete head.error;

@@ -76,6 +76,7 @@ export const SLOW: readonly string[] = [
   'unit/core/ensemble/tree/snapshot',
   'unit/plugins/operators/against-model',
   'unit/plugins/workflow/long-runs',
+  'unit/plugins/workflow/random-children',
   'unit/runtime/app/testing/idle',
   'unit/runtime/app/testing/like-production',
   'unit/runtime/events/pipeline/erase',

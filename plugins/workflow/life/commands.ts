@@ -3,9 +3,9 @@
 import { type Delivery, RequestError, type Timer } from '../../../core/hooks/index.ts';
 import { COMMANDS, type Conditions, cancelText } from '../../runs/commands.ts';
 import { propertiesOf } from '../../runs/errors.ts';
-import { hasEnded } from '../../runs/run-state.ts';
+import { hasEnded, labelOf } from '../../runs/run-state.ts';
 import { takes } from '../stored/phases.ts';
-import type { RunHead, StoredStart } from '../stored/run.ts';
+import type { Run, RunHead, StoredStart } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
 
 export type Command = Cancel | { readonly type: 'retry'; readonly conditions: Conditions };
@@ -39,7 +39,8 @@ export function commandOfTimer({ name, data }: Pick<Timer, 'name' | 'data'>): Co
 export function obey(turn: Turn, command: Command): boolean {
   const { run } = turn;
   if (run.phase === 'empty' || !hasStatus(run.head, command.conditions.status)) return false;
-  if (command.type === 'retry') return retry(turn);
+  if (!isAtStep(run, command.conditions.step)) return false;
+  if (command.type === 'retry') return retry(turn, command.conditions);
   const hadNext = cancelNext(turn, command);
   return cancel(turn, command) || hadNext;
 }
@@ -54,26 +55,39 @@ function cancelNext({ run, replies }: Turn, command: Cancel): boolean {
 
 function cancel(turn: Turn, command: Cancel): boolean {
   const { run } = turn;
-  const { why, conditions } = command;
+  const { head } = run;
+  const { conditions } = command;
   if (isLater(run.start, command) || (conditions.keepRunning && turn.isInStep)) return false;
-  const action = run.row.cancel;
+  const skipsUndo = conditions.undo === false && !head.skipsUndo;
+  const action = skipsUndo ? run.row.skipUndo : run.row.cancel;
+  const why = skipsUndo ? `${command.why} without undo` : command.why;
   turn.abortOnCancel();
-  if (run.head.retry === 'requested') delete run.head.retry;
+  if (head.retry === 'requested') delete head.retry;
+  if (action === null) return false;
   if (action === 'cancel') turn.cancel(why);
-  else if (action === 'cancelFailure') cancelFailure(turn, why);
-  return action !== null;
+  else cancelEnding(turn, why);
+  if (skipsUndo) {
+    head.skipsUndo = true;
+    delete head.stuck;
+  }
+  return true;
 }
 
-function cancelFailure(turn: Turn, why: string): void {
+function cancelEnding(turn: Turn, why: string): void {
   const { head } = turn.run;
   head[hasEnded(head) ? 'status' : 'undoing'] = 'cancelled';
   head.error = `${head.error}; then ${why}`;
   if (hasEnded(head)) turn.answer();
 }
 
-function retry(turn: Turn): boolean {
+function retry(turn: Turn, { version }: Conditions): boolean {
   const { head, row } = turn.run;
   if (!takes(head, 'retry')) return false;
+  if (version !== undefined) {
+    // Its records have followed other rules.
+    if (head.version === undefined || !(Number.isSafeInteger(version) && version >= 1)) return false;
+    head.version = version;
+  }
   if (row.retry !== null || head.held) turn.retry(row.retry);
   else {
     // As if its dead letter were redriven.
@@ -87,6 +101,10 @@ function retry(turn: Turn): boolean {
 function isLater(start: StoredStart | undefined, { at, conditions }: Cancel): boolean {
   const offset = start?.offset ?? -1;
   return at !== undefined && offset >= (conditions.ends?.[at.partition] ?? Infinity) && offset < at.offset;
+}
+
+function isAtStep({ pending }: Run, wanted: string | undefined): boolean {
+  return wanted === undefined || [...pending].some(({ kind, name }) => labelOf({ kind, name }) === wanted);
 }
 
 function hasStatus({ status, held }: RunHead, wanted: Conditions['status']): boolean {

@@ -25,6 +25,7 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   else if (run.head.status === 'not-started') expireEarlyEvents(turn);
   if (run.row.retry !== null && run.early.has(early.number))
     warn(`kept ${type}`, `event ${type} is kept for a retry: the run has failed`);
+  if (run.early.has(early.number)) reportStrayCall(turn, event);
   if (event.type === workflow.cancelOn)
     warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);
   if (!run.early.has(early.number) || (run.early.size <= max.events && run.head.bytes <= max.bytes)) return;
@@ -35,6 +36,22 @@ export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: n
   throw new UsageError(
     `no waitFor has asked for event ${type}, and this key keeps at most ${max.events} early events and ${max.bytes} bytes: redrive it once the run waits`,
   );
+}
+
+/** Another run has sent this event, and may believe that it has had an effect. */
+function reportStrayCall({ run, cached }: Turn, { type, withdraws, workflowcall }: CloudEvent): void {
+  const { workflow, warn } = cached.services;
+  const name = JSON.stringify(type);
+  if (withdraws !== undefined && type !== workflow.cancelOn)
+    warn(
+      'cancelWith',
+      `the cancelWith ${name} of its caller is not its cancelOn, and no wait takes it: start it with child`,
+    );
+  else if (workflowcall !== undefined && run.phase === 'empty')
+    warn(
+      'no run',
+      `a call with event ${name} finds no run, and only ${JSON.stringify(workflow.startOn)} starts one: use child`,
+    );
 }
 
 export function keepEvent(run: Run, event: CloudEvent, storedAtMs: number): StoredEvent {

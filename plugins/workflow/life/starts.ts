@@ -14,6 +14,7 @@ import { type CloudEvent, type Handling, RequestError } from '../../../core/hook
 import { cancelText, storedAtMsOf } from '../../runs/commands.ts';
 import { noReplyError } from '../../runs/errors.ts';
 import { causeOfRun, identityOf, runIdOf } from '../../runs/ids.ts';
+import { isOwned, isSameChild } from '../../runs/owner.ts';
 import { clearRefusal } from '../../runs/refused-start.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import { check, copyOf, sizeOf, writeOutput } from '../../runs/values.ts';
@@ -31,6 +32,8 @@ const HAS_RUN = 'the key already has a run';
 const OTHER_DATA = `${HAS_RUN} with other data`;
 const DROPPED = "is dropped, and the key's result is that run's. If each start must run, give each its own key";
 const UNDONE = 'its caller has undone the result of this run: to run it again, give its workflow restart: true';
+const EARLIER_RESULT =
+  'a call runs nothing, and gets the outcome of an earlier start: use child, which has a new key for each run';
 const OWN_KEY = 'the run waits for itself: give its call another partitionkey';
 
 /** @throws UsageError if the event does not match `input` */
@@ -43,7 +46,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   if (run.row.start === 'begin') {
     begin(turn, await checked(turn, event, call));
     if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel(cancelText(workflow.cancelOn));
-    return addCaller(turn, head.callers, caller);
+    return addCaller(turn, head.callers, caller, event);
   }
   if (!workflow.restart) return join(turn, event, caller);
   const known = runOfStart(turn, event);
@@ -105,7 +108,8 @@ function replace(turn: Turn, start: NewStart): void {
 
 function begin({ run, cached }: Turn, { start, id, cause, number, dueAtMs, callers }: NewStart): void {
   const { head, nowMs: startedAtMs } = run;
-  const { version } = cached.services.workflow;
+  // A child only moves forward, because a rewind would let it work after its parent's end.
+  const { version = isOwned(start.event) ? 0 : undefined } = cached.services.workflow;
   Object.assign(head, { status: 'running', startedAtMs, version, number, dueAtMs, callers, id, cause });
   head.bytes += sizeOf(start.event.data);
   run.setStart(start);
@@ -126,7 +130,8 @@ function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string 
 
 function join(turn: Turn, event: CloudEvent, caller: string | null): void {
   const { run } = turn;
-  const isSame = hasSameData(run, event);
+  // A parent that is retried may have made other data since.
+  const isSame = hasSameData(run, event) || (isOwned(event) && isSameChild(event, run.start?.event));
   const isRetry = event.workflowcall === 'retry';
   if (!isSame && (run.rules.refusesOtherData || isRetry || caller === null))
     return refuse(turn, event, caller, OTHER_DATA);
@@ -141,11 +146,17 @@ function join(turn: Turn, event: CloudEvent, caller: string | null): void {
       'other data',
       `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`,
     );
+  else if (
+    event.workflowcall !== undefined &&
+    event.workflowstep !== run.start?.event.workflowstep &&
+    hasEnded(run.head)
+  )
+    turn.cached.services.warn('earlier result', EARLIER_RESULT);
   // Only a warning: the call may have a timeout, lose a race, or come from the key's last run.
   if (event.workflowparent === parentIdOf(turn.cached.services) && !hasEnded(run.head))
     turn.cached.services.warn('own key', OWN_KEY);
   if (isRetry) turn.retry(run.row.repeat);
-  addCaller(turn, run.head.callers, caller);
+  addCaller(turn, run.head.callers, caller, event);
 }
 
 function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boolean {
@@ -159,7 +170,9 @@ function refuse({ replies, cached }: Turn, { type, id }: CloudEvent, caller: str
   cached.services.warn(why, why === OTHER_DATA ? `${text}. The data of ${JSON.stringify(id)} ${DROPPED}` : text);
 }
 
-function addCaller({ run, replies }: Turn, callers: string[], caller: string | null): void {
+/** @param event  the caller's, if it may be the run's parent */
+export function addCaller({ run, replies }: Turn, callers: string[], caller: string | null, event?: CloudEvent): void {
+  if (caller !== null && isOwned(event)) run.head.owner = caller;
   if (caller === null || callers.push(caller) <= CALLERS_MAX) return;
   // Rejects the oldest caller, except a parent workflow, which the error would stop.
   const [to] = callers.splice(run.start?.event.workflowcall === undefined ? 0 : 1, 1);

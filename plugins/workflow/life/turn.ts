@@ -24,14 +24,15 @@ import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
 import { noteConsumed } from '../replay/fit.ts';
 import { allowFix, nextLookMs, refuseIfIdle } from '../replay/plain-awaits.ts';
 import type { Replay, Request } from '../replay/replay.ts';
-import { cancelChild } from '../steps/send.ts';
+import { isStartedChild, stopChild } from '../steps/child.ts';
+import { Call, cancelChild } from '../steps/send.ts';
 import { isDeclared, UnsupportedError } from '../steps/step-error.ts';
 import { endNextWait, hasFired } from '../steps/waits.ts';
 import type { Rewind } from '../stored/phases.ts';
 import { RUN_MAX, type Run, type StoredEvent, type StoredStep } from '../stored/run.ts';
 import { awaitsOnFailure, errorOfRun } from './on-failure.ts';
-import { awaitsReply, stopAfter, stopStep } from './stop.ts';
-import { undoNext } from './undo.ts';
+import { awaitsReply, reportOutliving, reportUnread, stopAfter, stopStep } from './stop.ts';
+import { abortUndos, undoNext } from './undo.ts';
 
 /** The maximum size of all replies in one commit. */
 const REPLIES_CHARS_MAX = 26_000_000;
@@ -122,7 +123,8 @@ export class Turn {
     if (rewind !== 'rewind') return;
     const last = run.steps.get(idOf(ON_FAILURE));
     if (last !== undefined) run.remove(last);
-    for (const name of ['endedAtMs', 'error', 'stack', 'failure', 'isExpected', 'retry'] as const) delete head[name];
+    for (const name of ['endedAtMs', 'error', 'stack', 'failure', 'isExpected', 'retry', 'skipsUndo'] as const)
+      delete head[name];
     head.status = 'running';
     beginRewind(run, cached.services.warn);
     this.#countRetry();
@@ -189,13 +191,24 @@ export class Turn {
     for (const request of replay.unstarted) {
       const { record } = request;
       if (record === undefined || !run.hasRoomForTask) break;
-      if (!this.#isDue(record.dueAtMs ?? 0)) continue;
+      // A retry does not wait for `thenEveryMs`.
+      if (record.heldIn === undefined && !this.#isDue(record.dueAtMs ?? 0)) continue;
       request.start?.(run, record);
       replay.update(request);
     }
+    this.#tryHeldSteps(replay);
     this.#wakeAtMs = Math.min(this.#wakeAtMs, replay.waiting.nextDeadlineMs, run.nowMs + nextLookMs(replay));
     if (run.pending.size > replay.open.size)
       this.#awaited = new Set([...run.pending].filter((record) => replay.requests.has(idOf(record))));
+  }
+
+  /** For `thenEveryMs`. The run stays held until an attempt succeeds. */
+  #tryHeldSteps({ requests }: Replay): void {
+    const { run } = this;
+    for (const record of [...run.held]) {
+      if (record.thenEveryMs === undefined || record.task !== undefined || !this.#isDue(record.dueAtMs ?? 0)) continue;
+      if (run.hasRoomForTask) requests.get(idOf(record))?.start?.(run, record);
+    }
   }
 
   /** If the replay has hit a bug, this reports the bug, which is the likelier cause of the missing steps. */
@@ -213,11 +226,16 @@ export class Turn {
     for (const request of replay.losers) {
       const { record } = request;
       if (record === undefined || this.run.isFull) break;
-      record.hasLost = true;
-      stopStep(this.run, record, (!record.abortOnCancel && running?.get(request.id)) || 0);
+      if (request.hasLost) record.hasLost = true;
+      if (isStartedChild(record)) this.#stopChild(record, request instanceof Call ? request.undoer : undefined);
+      else stopStep(this.run, record, (!record.abortOnCancel && running?.get(request.id)) || 0);
       if (record.status !== 'pending') replay.update(request);
     }
     return replay.losers.size < size;
+  }
+
+  #stopChild(record: StoredStep, undoer?: Call['undoer']): void {
+    stopChild(this.run, record, { isDue: this.#isDue, warn: this.cached.services.warn, undoer });
   }
 
   #show(replay: Replay): void {
@@ -321,7 +339,8 @@ export class Turn {
       if ((head.isCancelling || run.result) && !(await this.#passOnResults())) return;
       if (!this.#stopSteps()) return;
       delete head.isCancelling;
-      if (head.undoing && (await undoNext(cached, this.#isDue)) !== undefined) return;
+      if (head.skipsUndo) abortUndos(cached);
+      else if (head.undoing && (await undoNext(cached, this.#isDue)) !== undefined) return;
     }
     if (awaitsOnFailure(cached)) return;
     Object.assign(head, { status: head.undoing ?? 'done', undoing: undefined, endedAtMs: run.nowMs });
@@ -330,6 +349,7 @@ export class Turn {
       this.#wakeAtMs = run.nowMs;
       return;
     }
+    reportUnread(run, cached.services.warn);
     this.timers.forget = { afterMs: cached.services.workflow.keepMs };
     this.answer();
   }
@@ -354,7 +374,7 @@ export class Turn {
     // New code that returns early, or emits, does not overrule the cancel.
     if (replay.isRepeating) return await this.#record(replay, [...replay.unrecorded].filter(isPendingEmit));
     if (replay.outcome === null || 'error' in replay.outcome) return await this.#emitRest(replay);
-    Object.assign(run.head, { undoing: undefined, error: undefined, isCancelling: undefined });
+    Object.assign(run.head, { undoing: undefined, error: undefined, isCancelling: undefined, skipsUndo: undefined });
     replay.services.warn('late cancel', 'its cancel is ignored: run has returned after the step that was running');
     await this.#conclude(replay);
     return run.result !== undefined;
@@ -363,13 +383,17 @@ export class Turn {
   /** Lets running attempts finish, and abandons everything else. @returns true once nothing is left */
   #stopSteps(): boolean {
     const { run } = this;
+    const { warn } = this.cached.services;
     const running = this.#runningAttempts();
     for (const record of run.pending) {
       if (run.isFull) return false;
-      if (run.head.undoing && awaitsReply(run, record, this.#isDue, this.cached.services.warn)) continue;
       // It may have started since the cancel.
       const isAborted = record.abortOnCancel && run.head.undoing === 'cancelled';
-      stopStep(run, record, (!isAborted && running.get(idOf(record))) || 0);
+      if (isStartedChild(record)) this.#stopChild(record);
+      else if (!awaitsReply(run, record, this.#isDue, warn)) {
+        reportOutliving(run, record, warn);
+        stopStep(run, record, (!isAborted && running.get(idOf(record))) || 0);
+      }
     }
     if (run.pending.size > 0) return false;
     if (!run.head.undoing || this.cached.toUndo !== null) return true;

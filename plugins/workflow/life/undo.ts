@@ -15,12 +15,7 @@ export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boole
   const { run } = cached;
   cached.toUndo ??= await stepsToUndo(cached);
   const last = cached.toUndo.at(-1);
-  if (last?.undo?.events !== undefined) {
-    for (const event of last.undo.events) run.emit(event);
-    last.undo = { status: 'done', attempts: last.undo.attempts, endedAtMs: run.nowMs };
-    run.save(last);
-    cached.toUndo.pop();
-  }
+  if (last !== undefined && run.commitUndo(last)) cached.toUndo.pop();
   const record = cached.toUndo.at(-1);
   if (record === undefined || record.undo?.task !== undefined) return record;
   if (record.undo?.status !== 'pending') record.undo = { status: 'pending' };
@@ -30,6 +25,18 @@ export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boole
   if (typeof found === 'string') failUndo(run, record, found);
   else found.start(run, record);
   return record;
+}
+
+/** For a cancel without undo. */
+export function abortUndos(cached: CachedRun): void {
+  const { run } = cached;
+  cached.toUndo = null;
+  for (const record of run.steps.values()) {
+    if (record.undo?.status !== 'pending' || run.commitUndo(record)) continue;
+    run.abortTask(record);
+    record.undo = { status: 'failed', attempts: record.undo.attempts, error: 'a cancel without undo has stopped it' };
+    run.save(record);
+  }
 }
 
 export function endUndo(run: Run, record: StoredStep, { result, error, attempt }: TaskOutcome): void {
@@ -48,7 +55,7 @@ function failUndo(run: Run, record: StoredStep, error: string, stack?: string): 
 /** Includes the undos that a deploy has added. */
 async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
   const mayHaveEffect = ({ kind, status, isUncertain, isReset, hasNoEffect, undo }: StoredStep) =>
-    (kind ?? 'call') === 'call' &&
+    (kind === undefined || kind === 'call' || kind === 'child') &&
     !isReset &&
     !hasNoEffect &&
     (status !== 'failed' || isUncertain) &&

@@ -5,6 +5,7 @@
  * anything else moves, and its fix finds the other branches as they were.
  */
 
+import { AsyncResource } from 'node:async_hooks';
 import { UsageError } from '../../runs/errors.ts';
 import { faultInOptions } from '../../runs/options.ts';
 import { type Branch, scopes } from '../../runs/scope.ts';
@@ -14,6 +15,8 @@ import { isDeclared } from '../steps/step-error.ts';
 import { NEVER, type Replay } from './replay.ts';
 
 const MAP_CONCURRENCY = 10;
+/** How many items of one `map` can be without a slot, because they were held. */
+const HELD_MAX = 1000;
 
 export async function map<Item, Result>(
   replay: Replay,
@@ -31,10 +34,19 @@ export async function map<Item, Result>(
   const results: Result[] = [];
   const errors: unknown[] = [];
   const isInRun = scopes.getStore()?.inside === undefined;
-  const work = async (): Promise<void> => {
+  const slots = Math.floor(Math.min(concurrency, all.length));
+  // One slot means order.
+  const freesSlots = isInRun && slots > 1 && slots < all.length;
+  const held = new Set<number>();
+  const work = async (addWorker: () => void): Promise<void> => {
     for (const [index, item] of rest) {
       if (errors.length > 0) return;
-      const branch: Branch = { group: all, open: 0, taken: [] };
+      const onHeld = (): void => {
+        if (branch.isOver || held.has(index) || held.size >= HELD_MAX) return;
+        held.add(index);
+        addWorker();
+      };
+      const branch: Branch = { group: all, open: 0, taken: [], onHeld: freesSlots ? onHeld : undefined };
       try {
         results[index] = await enter(replay, branch, () => each(item, index));
       } catch (error) {
@@ -43,11 +55,27 @@ export async function map<Item, Result>(
         leave(replay, branch);
         if (isInRun && replay.run.rules.checksCode) replay.isOnTime();
       }
+      // Another worker has its slot.
+      if (held.delete(index)) return;
     }
   };
-  await Promise.all(Array.from({ length: Math.min(concurrency, all.length) }, work));
+  await withWorkers(slots, work);
   if (errors.length > 0) throw errors[0];
   return results;
+}
+
+/** Like `Promise.all` of so many calls of `work`, which can add more. Each runs in the caller's async context. */
+function withWorkers(count: number, work: (addWorker: () => void) => Promise<void>): Promise<void> {
+  const caller = new AsyncResource('WorkflowMap');
+  return new Promise((resolve, reject) => {
+    let open = 0;
+    const addWorker = (): void => {
+      open += 1;
+      caller.runInAsyncScope(() => work(addWorker)).then(() => --open === 0 && resolve(), reject);
+    };
+    for (let added = 0; added < count; added += 1) addWorker();
+    if (count === 0) resolve();
+  });
 }
 
 export async function race(replay: Replay, given: Readonly<Record<string, () => unknown>>): Promise<never> {

@@ -31,5 +31,10 @@ export async function misfitOf(replay: Replay): Promise<string | null> {
     dropped && `does not ask for ${labelOf(dropped)}`,
   ].filter(Boolean);
   if (found.length === 0) return null;
-  return `the code ${found.join(', and ')}: raise its version, and keep the old path for version ${version}`;
+  const keep = `keep the old path for version ${version}`;
+  const fix =
+    version === deployed
+      ? `raise its version, and ${keep}`
+      : `${keep}. If the run began on the new path before the version was raised, retry it with version ${deployed}`;
+  return `the code ${found.join(', and ')}: ${fix}`;
 }

@@ -58,6 +58,8 @@ export abstract class Request implements StepName {
   readonly askedAfter: number;
   /** Its branch has lost a `race` before it was settled. */
   hasLost = false;
+  /** The replay knows of its record's `heldAt`. */
+  wasHeld = false;
   settle: (outcome: Outcome) => void = () => {};
   readonly promise: Promise<never>;
 
@@ -124,7 +126,7 @@ export class Replay {
   shown: { readonly value: unknown } | undefined;
   /** The unsettled branches that have no open request. */
   readonly idle = new Set<Branch>();
-  /** The requests that have lost a `race`, and whose records are pending. */
+  /** The requests that have lost a `race`, or are children that are being stopped, and whose records are pending. */
   readonly losers = new Set<Request>();
   /** By id, in the order of their calls. */
   readonly requests = new Map<string, Request>();
@@ -141,8 +143,10 @@ export class Replay {
   isRepeating = false;
   /** Whether it has continued from an outcome that was new. */
   hasProgressed = false;
-  /** The requests to settle, sorted by the `order` of their records. */
-  readonly #ended = new SortedQueue<{ readonly request: Request; readonly order: number }>(byOrder);
+  /** The requests to settle, sorted by the `order` of their records. A first hold has its place among them. */
+  readonly #ended = new SortedQueue<{ readonly request: Request; readonly order: number; readonly isHold?: true }>(
+    byOrder,
+  );
   /** The latest request of each name, by the id of the first one. */
   readonly #latest = new Map<string, Request>();
   #isRunning = false;
@@ -285,6 +289,11 @@ export class Replay {
   update(request: Request): void {
     const { record } = request;
     for (const set of [this.unrecorded, this.unstarted, this.waiting, this.losers]) set.delete(request);
+    if (record?.heldAt !== undefined && !request.wasHeld && request.branches.some(({ onHeld }) => onHeld)) {
+      request.wasHeld = true;
+      this.#ended.add({ request, order: record.heldAt, isHold: true });
+    }
+    if (record?.stop !== undefined && record.status === 'pending') return void this.losers.add(request);
     if (request.hasLost) {
       if (record?.status === 'pending') this.losers.add(request);
       else if (record !== undefined) this.#ended.add({ request, order: record.order });
@@ -315,6 +324,7 @@ export class Replay {
       const { record } = request;
       if (next.order > upTo || (record?.keepsOrder && this.open.has(request) && !request.hasLost)) return false;
       this.#ended.shift();
+      if (next.isHold) return await this.#passHold(request, next.order);
       if (
         record === undefined ||
         !(request.hasLost || hasOutcome(record)) ||
@@ -336,6 +346,17 @@ export class Replay {
       return true;
     }
     return false;
+  }
+
+  /** Lets each `map` around a held request begin another item. */
+  async #passHold({ hasLost, branches }: Request, order: number): Promise<true> {
+    if (this.outcome === null) this.isRepeating = order <= (this.run.head.consumed?.upTo ?? 0);
+    this.settledUpTo = Math.max(this.settledUpTo, order);
+    if (!hasLost && this.outcome === null)
+      await this.#continue(() => {
+        for (const { onHeld } of branches) onHeld?.();
+      });
+    return true;
   }
 
   settle(request: Request, outcome: Outcome): Promise<void> {

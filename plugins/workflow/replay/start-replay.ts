@@ -5,6 +5,7 @@ import { scopes } from '../../runs/scope.ts';
 import { asStored } from '../../runs/values.ts';
 import type { WaitOptions } from '../context.ts';
 import type { SimilarWaits } from '../old-rules/lost-waits.ts';
+import { child } from '../steps/child.ts';
 import { call, emit } from '../steps/send.ts';
 import { step } from '../steps/step.ts';
 import { sleep, sleepUntil, waitFor } from '../steps/waits.ts';
@@ -24,6 +25,7 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
     waitFor: (type: string, options?: WaitOptions) => waitFor(replay, waits, type, options),
     emit: (name, topic, event) => emit(replay, name, topic, event),
     call: (name, topic, event, options) => call(replay, name, topic, event, options),
+    child: (name, definition, ...[data, options]) => child(replay, name, definition, data, options),
     map: (items, each, options) => map(replay, items, each, options),
     race: (branches) => race(replay, branches),
     show: (json) => show(replay, json),

@@ -18,6 +18,7 @@ import {
 } from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
 import { faultInOptions } from '../../runs/options.ts';
+import { NOTICES } from '../../runs/owner.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { scopes } from '../../runs/scope.ts';
 import { asStored, check, copyOf, type Outcome, writeOutput } from '../../runs/values.ts';
@@ -64,10 +65,10 @@ function faultInCancel({ cancelWith }: CallOptions, { partitionkey, subject }: E
 
 export abstract class Send extends Request {
   readonly topic: TopicRef;
-  readonly event: EventInit;
+  protected event: EventInit;
   readonly fault: string | null = null;
 
-  constructor(replay: Replay, kind: 'emit' | 'call', name: string, topic: TopicRef, event: EventInit) {
+  constructor(replay: Replay, kind: 'emit' | 'call' | 'child', name: string, topic: TopicRef, event: EventInit) {
     super(replay, kind, name);
     this.topic = topic;
     this.event = { ...event };
@@ -116,8 +117,15 @@ export class Call extends Send {
   /** Runs its undo, if it has one. */
   readonly undoer: Step | undefined;
 
-  constructor(replay: Replay, name: string, topic: TopicRef, event: EventInit, options: CallOptions) {
-    super(replay, 'call', name, topic, event);
+  constructor(
+    replay: Replay,
+    name: string,
+    topic: TopicRef,
+    event: EventInit,
+    options: CallOptions,
+    kind: 'call' | 'child' = 'call',
+  ) {
+    super(replay, kind, name, topic, event);
     this.options = options;
     this.undoer =
       options.undo &&
@@ -209,7 +217,8 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
     return run.end(record, isLate ? 'abandoned' : 'done', { result });
   }
   const failure = { ...failureOf(error), stack: stackOf(error.cause) };
-  const { name, code } = propertiesOf(error.cause);
+  const { name, code, message } = propertiesOf(error.cause);
+  if (name === NOTICES.failedJob) failure.error = messageOf(`its job has used up its attempts: ${message}`);
   const isOpen = run.rules.holdsErrors && error.code === 'dead-letter';
   const isUnanswered = code === NO_REPLY_CODE;
   if (isUnanswered) record.isUncertain = true;

@@ -34,7 +34,11 @@ export function step(replay: Replay, name: string, action: Action, options: Step
     typeof action === 'function'
       ? faultInOptions(options, OPTIONS)
       : 'needs a function as its second argument: write () => work(), not work()';
-  return replay.add(new Step(replay, name, action, options), fault);
+  const isUnusable = fault === null && options.thenEveryMs !== undefined && !replay.run.rules.holdsErrors;
+  return replay.add(
+    new Step(replay, name, action, options),
+    isUnusable ? 'needs a run with a version for thenEveryMs' : fault,
+  );
 }
 
 export class Step extends Request {
@@ -60,9 +64,13 @@ export class Step extends Request {
     if (this.options.undo !== undefined) record.hasUndo = true;
     if (this.options.abortOnCancel) record.abortOnCancel = true;
     if (this.options.onExhausted === 'throw') record.throwsIfExhausted = true;
-    if (record.heldIn !== undefined && record.undo === undefined)
-      Object.assign(record, { heldIn: undefined, attempts: 0 });
-    run.startTask(record, taskOf(this.options, record.undo ?? record));
+    if (record.undo !== undefined) return run.startTask(record, taskOf(this.options, record.undo));
+    if (this.options.thenEveryMs !== record.thenEveryMs) record.thenEveryMs = this.options.thenEveryMs;
+    const isRetried = record.heldIn !== undefined && !run.held.has(record);
+    if (isRetried) Object.assign(record, { heldIn: undefined, attempts: 0, dueAtMs: undefined });
+    // An attempt of `thenEveryMs` is under way, and must not lose its outcome.
+    if (isRetried && record.task !== undefined) run.save(record);
+    else run.startTask(record, taskOf(this.options, record));
   }
 
   /** @param isLast  whether the run has ended meanwhile, and waits only for this attempt */
@@ -87,7 +95,7 @@ export class Step extends Request {
   async undo(record: StoredStep, task: WithGet<TaskContext>): Promise<unknown> {
     const { warn } = this.replay.services;
     const inside = `the undo of ${labelOf(record)}`;
-    const stepId = record.kind === 'call' ? callIdOf(this.replay.run.head, record) : this.#idOf(record, 'step');
+    const stepId = record.kind !== undefined ? callIdOf(this.replay.run.head, record) : this.#idOf(record, 'step');
     const context = { ...this.#contextOf(record, task), stepId };
     const emits: Scope['emits'] = [];
     try {
@@ -143,6 +151,7 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
     return void run.save(Object.assign(record, { attempts: attempts - 1 }));
   if (error.code === DECLARED) return run.end(record, 'failed', { attempts, ...failureOf(error.cause) });
   // An invalid result holds the run: the step's work has succeeded, and a fallback would repeat it.
+  if (error.code === USAGE_CODE) delete record.thenEveryMs;
   const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.undoing);
   if (mayFail || !run.rules.holdsErrors)
     run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });

@@ -38,7 +38,9 @@ export interface Row {
   readonly start: 'begin' | 'join' | 'runNext' | 'runNextIfNew' | 'replace';
   /** Of an event for a `waitFor`. */
   readonly event: 'keep' | 'ignore';
-  readonly cancel: 'cancel' | 'cancelFailure' | null;
+  readonly cancel: 'cancel' | 'cancelEnding' | null;
+  /** Of a cancel with `undo: false`. */
+  readonly skipUndo: Row['cancel'];
   /** What a retry does besides releasing a hold. */
   readonly retry: Rewind;
   /** The same, for a parent that repeats its `call`. */
@@ -63,25 +65,25 @@ export interface Rules {
 
 // biome-ignore format: a table
 const TABLE = {
-  empty:      { start: 'begin',        event: 'keep',   cancel: null,     retry: null, repeat: null },
-  delayed:    { start: 'join',         event: 'keep',   cancel: 'cancel', retry: null, repeat: null },
-  advancing:  { start: 'join',         event: 'keep',   cancel: 'cancel', retry: null, repeat: null },
-  returning:  { start: 'join',         event: 'ignore', cancel: null,     retry: null, repeat: null },
-  failing:    { start: 'runNextIfNew', event: 'ignore', cancel: null,     retry: null, repeat: null },
-  cancelling: { start: 'runNext',      event: 'ignore', cancel: null,     retry: null, repeat: null },
-  done:       { start: 'replace',      event: 'ignore', cancel: null,     retry: null, repeat: null },
-  failed:     { start: 'replace',      event: 'ignore', cancel: null,     retry: null, repeat: null },
-  cancelled:  { start: 'replace',      event: 'ignore', cancel: null,     retry: null, repeat: null },
+  empty:      { start: 'begin',        event: 'keep',   cancel: null,     skipUndo: null,           retry: null, repeat: null },
+  delayed:    { start: 'join',         event: 'keep',   cancel: 'cancel', skipUndo: 'cancel',       retry: null, repeat: null },
+  advancing:  { start: 'join',         event: 'keep',   cancel: 'cancel', skipUndo: 'cancel',       retry: null, repeat: null },
+  returning:  { start: 'join',         event: 'ignore', cancel: null,     skipUndo: null,           retry: null, repeat: null },
+  failing:    { start: 'runNextIfNew', event: 'ignore', cancel: null,     skipUndo: 'cancelEnding', retry: null, repeat: null },
+  cancelling: { start: 'runNext',      event: 'ignore', cancel: null,     skipUndo: 'cancelEnding', retry: null, repeat: null },
+  done:       { start: 'replace',      event: 'ignore', cancel: null,     skipUndo: null,           retry: null, repeat: null },
+  failed:     { start: 'replace',      event: 'ignore', cancel: null,     skipUndo: null,           retry: null, repeat: null },
+  cancelled:  { start: 'replace',      event: 'ignore', cancel: null,     skipUndo: null,           retry: null, repeat: null },
 } as const satisfies Rules['table'];
 
 /** Without a `version`, a retry rewinds a failed run. So that keeps its events, and only a cancel makes it final. */
 // biome-ignore format: a table
 const OLD_TABLE = {
   ...TABLE,
-  failing:    { start: 'join',    event: 'keep',   cancel: 'cancelFailure', retry: 'rewindLater', repeat: 'rewindLater' },
-  cancelling: { start: 'runNext', event: 'ignore', cancel: null,            retry: null,          repeat: 'rewindLater' },
-  failed:     { start: 'replace', event: 'keep',   cancel: 'cancelFailure', retry: 'rewind',      repeat: 'rewind' },
-  cancelled:  { start: 'replace', event: 'ignore', cancel: null,            retry: null,          repeat: 'rewind' },
+  failing:    { start: 'join',    event: 'keep',   cancel: 'cancelEnding', skipUndo: 'cancelEnding', retry: 'rewindLater', repeat: 'rewindLater' },
+  cancelling: { start: 'runNext', event: 'ignore', cancel: null,           skipUndo: 'cancelEnding', retry: null,          repeat: 'rewindLater' },
+  failed:     { start: 'replace', event: 'keep',   cancel: 'cancelEnding', skipUndo: 'cancelEnding', retry: 'rewind',      repeat: 'rewind' },
+  cancelled:  { start: 'replace', event: 'ignore', cancel: null,           skipUndo: null,           retry: null,          repeat: 'rewind' },
 } as const satisfies Rules['table'];
 
 const RULES: Rules = {
@@ -117,7 +119,7 @@ export function rowOf(life: Life): Row {
 }
 
 /** Whether this command would change the run. */
-export function takes(life: Life, command: 'retry' | 'cancel'): boolean {
+export function takes(life: Life, command: 'retry' | 'cancel' | 'skipUndo'): boolean {
   return rowOf(life)[command] !== null || (command === 'retry' && (life.held ?? life.stuck) !== undefined);
 }
 

@@ -80,6 +80,10 @@ export interface RunHead
   hasReturned?: true;
   /** A cancel waits for running steps, whose results still reach `run`. */
   isCancelling?: true;
+  /** A cancel has asked for no further undos. */
+  skipsUndo?: true | undefined;
+  /** For a child: the one of its `callers` that is its parent's latest request. */
+  owner?: string | undefined;
   /** `run` itself has thrown a NonRetryableError, so the failure needs no attention. */
   isExpected?: true;
   /** An item of `map` has thrown at a new point, so no deploy is at fault if a replay does the same. */
@@ -124,6 +128,14 @@ export interface StoredStep extends StepRecord, TaskOwner {
   lastAttempt?: number;
   /** The run's `retries` when this step used up its attempts. Raising `retries` thus releases all held steps in one write. */
   heldIn?: number | undefined;
+  /** Its place among the outcomes when it was first held. Each replay frees its slot in a `map` there. */
+  heldAt?: number;
+  /** While it is held, it is tried again at this interval. */
+  thenEveryMs?: number | undefined;
+  /** For a child that the run no longer waits for. */
+  stop?: ChildStop;
+  /** For a held child: its start or its cancel is a dead letter. */
+  hasLetter?: true | undefined;
   /** It is abandoned, and was never started or has thrown in every attempt. */
   hasNoEffect?: true;
   /** The checkpoint of the step's last task. */
@@ -150,6 +162,16 @@ export interface StoredStep extends StepRecord, TaskOwner {
   keepsOrder?: true | undefined;
   /** Data format 6 has started it, with its name unescaped in its id. */
   hasRawId?: true | undefined;
+}
+
+export interface ChildStop {
+  /** How many cancels were sent, and whether the last one was without undo. */
+  sent: number;
+  skipsUndo?: true | undefined;
+  /** What `run` gets once the child has ended. */
+  readonly timeout?: Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'>;
+  /** The cancel has come too late, and the record has the child's result. */
+  hasFinished?: true;
 }
 
 export interface StoredEvent extends EarlyEvent {
@@ -331,7 +353,25 @@ export class Run {
   }
 
   hold(step: StoredStep, fields: Partial<StoredStep>): void {
-    this.save(Object.assign(step, fields, { heldIn: this.head.retries ?? 0, dueAtMs: undefined }));
+    const { head } = this;
+    if (this.phase === 'advancing' && !step.hasLost && step.stop === undefined) step.heldAt ??= ++head.order;
+    const dueAtMs = step.thenEveryMs && Math.ceil(this.nowMs + step.thenEveryMs);
+    this.save(Object.assign(step, fields, { heldIn: head.retries ?? 0, dueAtMs }));
+  }
+
+  /** Ends a child's hold, if it has one. */
+  release(step: StoredStep): void {
+    const cleared = { heldIn: undefined, hasLetter: undefined, dueAtMs: undefined, error: undefined, stack: undefined };
+    this.save(Object.assign(step, cleared));
+  }
+
+  /** Ends an undo that has succeeded, with its events. @returns whether the step had one */
+  commitUndo(step: StoredStep): boolean {
+    if (step.undo?.events === undefined) return false;
+    for (const event of step.undo.events) this.emit(event);
+    step.undo = { status: 'done', attempts: step.undo.attempts, endedAtMs: this.nowMs };
+    this.save(step);
+    return true;
   }
 
   /** The commit stores the step as it is by then. */
@@ -408,7 +448,7 @@ export class Run {
     for (const name of this.#leftovers.splice(-LEFTOVERS_PER_COMMIT)) this.#entries.set(name, null);
     const counts = { stepCount: this.steps.size, earlyCount: this.early.size || undefined };
     const changes = {
-      state: Object.assign(this.head, counts, { held: this.#whyHeld, token: this.#nextToken }),
+      state: Object.assign(this.head, counts, { held: this.whyHeld, token: this.#nextToken }),
       entries: Object.fromEntries(this.#entries),
       ...(this.#tasks.size > 0 && { tasks: Object.fromEntries(this.#tasks) }),
       ...(this.#events.length > 0 && { events: this.#events.splice(0) }),
@@ -428,7 +468,7 @@ export class Run {
     const [oldest] = awaited;
     const more = awaited.size > 1 ? ` and ${awaited.size - 1} more` : '';
     const next = undoing === undefined ? oldest && labelOf(oldest) + more : `the undo of ${labelOf(undoing)}`;
-    const held = this.#whyHeld;
+    const held = this.whyHeld;
     const last = this.steps.get(idOf(ON_FAILURE));
     const failure = last?.status === 'failed' ? `onFailure failed: ${last.error}` : isExpected ? undefined : error;
     const short = (text?: string) => text?.slice(0, LABEL_MAX);
@@ -446,11 +486,11 @@ export class Run {
     };
   }
 
-  get #whyHeld(): RunHead['held'] {
+  get whyHeld(): RunHead['held'] {
     const { stuck } = this.head;
     if (stuck && !this.rules.stopsByLetter) return { error: stuck.error, stack: stuck.stack };
     const [step] = this.held;
-    return step && { error: `${labelOf(step)} failed: ${step.error}`, stack: step.stack, step: step.name };
+    return step && { error: holdTextOf(step), stack: step.stack, step: step.name };
   }
 
   get #nextToken(): string {
@@ -466,6 +506,13 @@ export class Run {
     if (isHeld(this.head, step)) this.held.add(step);
     this.steps.set(id, step);
   }
+}
+
+function holdTextOf(step: StoredStep): string {
+  const { kind, child, error, thenEveryMs } = step;
+  if (kind === 'child')
+    return `${labelOf(step)} (key ${JSON.stringify(child?.key)} of ${child?.topic}) is held: ${error}`;
+  return `${labelOf(step)} failed: ${error}${thenEveryMs ? `. It is tried again every ${thenEveryMs} ms (thenEveryMs)` : ''}`;
 }
 
 /** Readers of a stream see it, so the usual step's task has just its name. */

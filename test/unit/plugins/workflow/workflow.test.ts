@@ -454,7 +454,7 @@ t('a failed step with a then, which run catches later, is logged only as a faile
     await sleep('pause', 1);
     return await parsed.catch(() => 'caught');
   });
-  assert.equal([await result(), topology.lines.length], ['caught', 1]);
+  assert.equal([await result(), topology.lines.slice(1).length], ['caught', 1]);
 });
 
 t('a lost wait, a listener and a handled rejection get no warning', async () => {
@@ -466,7 +466,8 @@ t('a lost wait, a listener and a handled rejection get no warning', async () => 
     await failing().finally(note('ended')).catch(note('caught'));
     await Promise.allSettled([failing(), (async () => await failing())()]);
   });
-  assert.equal([await result(), topology.lines], [undefined, []]);
+  assert.equal([await result(), topology.lines.slice(1)], [undefined, []]);
+  assert.match(topology.lines[0] ?? '', /has no version, so an outage or a bug undoes its runs/);
 });
 
 for (const [message, run] of [

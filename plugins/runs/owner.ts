@@ -1,0 +1,36 @@
+/**
+ * What a child of `child` and its parent tell each other (E337).
+ *
+ *     parent ── a start, or a cancel ──▶ child     both are requests that stay open, and have the attribute `workflowowned`
+ *     parent ◀── held, or resumed ────── child     any number of notices
+ *     parent ◀── its result or error ─── child     the reply, once it has ended
+ *
+ * A notice is an error with the reason `dead-letter`, because only that leaves a request open.
+ */
+
+import { type CloudEvent, type LaterReply, RequestError } from '../../core/hooks/index.ts';
+import { errorOf } from './errors.ts';
+
+/** The names of a notice's cause. A job that has used up its attempts sends `failedJob` to any workflow that waits for it. */
+export const NOTICES = { held: 'HeldChild', resumed: 'ResumedChild', failedJob: 'FailedJob' } as const;
+
+export function isOwned(event: CloudEvent | undefined): boolean {
+  return event?.workflowowned !== undefined;
+}
+
+/** Whether a parent's cancel is for the run that this event has started. */
+export function isSameChild(cancel: CloudEvent, start: CloudEvent | undefined): boolean {
+  return cancel.workflowstep === start?.workflowstep;
+}
+
+/** @param whyHeld  undefined if the child continues */
+export function noticeTo(to: string, whyHeld: string | undefined): LaterReply {
+  const message = whyHeld ?? 'it continues';
+  const cause = errorOf({ name: whyHeld === undefined ? NOTICES.resumed : NOTICES.held, message });
+  return { to, error: Object.assign(new RequestError('dead-letter', message), { cause }) };
+}
+
+/** For a parent whose child was erased, or has never begun. */
+export function noChild(to: string | null): LaterReply {
+  return { to, error: new RequestError('cancelled', 'its key has no such run') };
+}

@@ -1,0 +1,268 @@
+/** `child`, and the ways out of a hold. */
+
+import { fields, NonRetryableError, type StandardSchema, text } from '../../../../core/hooks/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  type LiveContext,
+  type RunPlugin,
+  runsOf,
+  StepError,
+  type WorkflowRun,
+} from '../../../../plugins/workflow/index.ts';
+import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
+
+const t = suite('plugins/workflow, children');
+const HOUR = 3_600_000;
+const KEY = 'acme/tea';
+type Code = (context: LiveContext) => Promise<unknown>;
+
+let topology: TestTopology;
+let effects: string[];
+let down: Set<string>;
+/** Assigning these is a deploy. */
+let code: Code;
+let childCode: Code;
+let starts = 1;
+t.after.each(() => topology.close());
+
+const retry = { attempts: 1 };
+const orderOf = (version: number) =>
+  defineWorkflow({ name: 'order', version, restart: true, retry, run: (_, context) => code(context) });
+const order = orderOf(1);
+const shipping = defineWorkflow({ name: 'shipping', version: 1, retry, run: (_, context) => childCode(context) });
+const label = defineJob({
+  name: 'label',
+  retry,
+  input: unchecked<StandardSchema<{ to: string }, { to: string }>>(fields({ to: text() })),
+  run: ({ data }) => act(`label ${data.to}`),
+});
+
+async function open(parent: Code, child: Code = async () => {}, isDown: readonly string[] = []): Promise<void> {
+  [effects, down, code, childCode] = [[], new Set(isDown), parent, child];
+  topology = await testTopology({ propagator: 'log', handlers: [order, shipping, label] });
+  await start();
+}
+
+async function restart(version = 1): Promise<void> {
+  const { clock, znodes } = topology;
+  await topology.close();
+  topology = await testTopology({
+    propagator: 'log',
+    handlers: [orderOf(version), shipping, label],
+    clock,
+    znodes,
+    seed: ++starts,
+  });
+}
+
+function act(name: string): string {
+  if (down.has(name)) throw new Error(`${name} is down`);
+  effects.push(name);
+  return name;
+}
+
+const orders = () => runsOf(topology, order);
+const after = (action: Promise<unknown>, ms = 1000) => action.then(() => topology.advance(ms));
+const start = () => after(orders().start(undefined, { key: KEY }));
+const parent = async (): Promise<WorkflowRun> => unchecked(await orders().get(KEY));
+const childKey = async (topic = 'shipping') =>
+  (await parent()).steps.find(({ child }) => child?.topic === topic)?.child?.key ?? '';
+const log = () => topology.lines.join('\n');
+const undoable = ({ step }: LiveContext, name: string) =>
+  step(name, () => act(name), { undo: () => act(`undo ${name}`) });
+const slow = (name: string) => topology.clock.wait(10_000, new AbortController().signal).then(() => act(name));
+const charged: Code = async (context) => [await undoable(context, 'charge'), await context.child('ship', shipping)];
+const packed: Code = async (context) => {
+  await undoable(context, 'pack');
+  await context.sleep('pickup', HOUR);
+  return await undoable(context, 'book');
+};
+
+t("each run has children of its own, with the parent's tenant", async () => {
+  await open(
+    ({ child }) => Promise.all([child('a/b', shipping), child('label', label, { to: 'ada' })]),
+    async ({ key }) => key,
+  );
+  const first = await childKey();
+  assert.match(first, /^acme\/tea~a-b~\w+$/);
+  assert.equal(await orders().result(KEY), [first, 'label ada']);
+  await start();
+  assert.is.not(await childKey(), first);
+  assert.equal([await orders().result(KEY), effects.length], [[await childKey(), 'label ada'], 2]);
+});
+
+t("a child's failure is a StepError, and its input is checked in the parent", async () => {
+  await open(
+    async ({ child }) => {
+      await child('ship', shipping).catch((error) => act(`caught ${error instanceof StepError}`));
+      await child('label', label, { to: unchecked<string>(1) });
+    },
+    () => Promise.reject(new NonRetryableError('no')),
+  );
+  assert.is(effects[0], 'caught true');
+  assert.equal([(await parent()).status, topology.deadLetters()], ['held', []]);
+});
+
+t("a cancel reaches the child, and the parent's undo waits for the child's", async () => {
+  await open(charged, packed);
+  await restart();
+  await after(orders().cancel(KEY), 2 * HOUR);
+  assert.equal([effects, (await parent()).status], [['charge', 'pack', 'undo pack', 'undo charge'], 'cancelled']);
+});
+
+for (const how of ['cancel', 'race', 'timeout'])
+  t(`a child that finishes all the same after a ${how} is undone`, async () => {
+    await open(
+      async ({ child, race, sleep, step }) => {
+        const options = {
+          undo: (result: unknown) => act(`undo ${result}`),
+          timeoutMs: how === 'timeout' ? 5000 : undefined,
+        };
+        const ship = () => child('ship', shipping, undefined, options);
+        await race({ ship, late: () => sleep('late', how === 'race' ? 5000 : HOUR) }).catch(
+          ({ code }) => code === 'timeout' || act('other'),
+        );
+        await step('next', () => act('next'));
+      },
+      ({ step }) => step('book', () => slow('book')),
+    );
+    await after(how === 'cancel' ? orders().cancel(KEY) : Promise.resolve(), 60_000);
+    assert.equal(effects, ['book', 'undo book', ...(how === 'cancel' ? [] : ['next'])]);
+    assert.is((await parent()).status, how === 'cancel' ? 'cancelled' : 'done');
+  });
+
+for (const kind of ['workflow', 'job'])
+  for (const retried of ['parent', 'child'])
+    t(`a held ${kind} holds its parent, and a retry of the ${retried} continues both`, async () => {
+      const definition: RunPlugin = kind === 'job' ? label : shipping;
+      await open(({ child }) => child('ship', definition, { to: 'ada' }), packed, ['pack', 'label ada']);
+      const { status, error = '' } = await parent();
+      assert.equal([status, error.includes(await childKey(definition.name))], ['held', true]);
+      assert.match(error, /^child "ship" .* is held: .*is down$/);
+      const again = async () =>
+        await after(
+          retried === 'parent'
+            ? orders().retry(KEY)
+            : runsOf(topology, definition).retry(await childKey(definition.name)),
+        );
+      await again();
+      assert.is((await parent()).status, 'held');
+      down.clear();
+      await again();
+      assert.is((await parent()).phase, kind === 'job' ? 'done' : 'suspended');
+      await topology.advance(HOUR);
+      assert.is(await orders().result(KEY), kind === 'job' ? 'label ada' : 'book');
+    });
+
+for (const way of ['a retry', 'a cancel without undo'])
+  t(`a child whose undo fails holds its parent's undo, until ${way}`, async () => {
+    await open(charged, packed, ['undo pack']);
+    await after(orders().cancel(KEY), HOUR);
+    assert.match((await parent()).error ?? '', /child "ship" .* is held: .*undo pack is down/);
+    assert.match(log(), /cancel it with undo: false/);
+    down.clear();
+    await after(way === 'a retry' ? orders().retry(KEY) : orders().cancel(KEY, { undo: false }));
+    assert.equal(effects.slice(2), way === 'a retry' ? ['undo pack', 'undo charge'] : []);
+    const child = await runsOf(topology, shipping).get(await childKey());
+    assert.equal([(await parent()).status, child?.status], ['cancelled', 'cancelled']);
+  });
+
+t('a paused child holds its cancelled parent, until it runs', async () => {
+  await open(charged, packed);
+  await topology.pause('shipping');
+  await after(orders().cancel(KEY), 60_000);
+  assert.match((await parent()).error ?? '', /child "ship" .* has not responded/);
+  await after(Promise.resolve(topology.resume('shipping')));
+  assert.equal([effects.slice(2), (await parent()).status], [['undo pack', 'undo charge'], 'cancelled']);
+});
+
+t('an erased child counts as cancelled', async () => {
+  await open(charged, packed);
+  await after(topology.erase({ prefix: await childKey() }));
+  assert.equal([effects.slice(2), (await parent()).status], [['undo charge'], 'failed']);
+});
+
+t('a cancel without undo ends a run whose own undo has failed', async () => {
+  await open(async (context) => [await undoable(context, 'charge'), await packed(context)], undefined, ['undo pack']);
+  await after(orders().cancel(KEY), HOUR);
+  assert.is(await orders().cancel({ phase: 'held' }, { undo: false }), 1);
+  assert.equal([effects, (await parent()).status], [['charge', 'pack'], 'cancelled']);
+});
+
+t('with thenEveryMs, a held step is tried once in each interval', async () => {
+  let attempts = 0;
+  await open(({ step }) => step('a', () => ++attempts && act('a'), { attempts: 2, thenEveryMs: HOUR }), undefined, [
+    'a',
+  ]);
+  await topology.advance(1.5 * HOUR);
+  await restart();
+  await topology.advance(HOUR);
+  assert.equal([attempts, (await parent()).status], [4, 'held']);
+  assert.match((await parent()).error ?? '', /thenEveryMs/);
+  down.clear();
+  await topology.advance(HOUR);
+  assert.equal([attempts, (await parent()).status], [5, 'done']);
+});
+
+t('a retry does not wait for thenEveryMs', async () => {
+  await open(({ step }) => step('a', () => act('a'), { thenEveryMs: HOUR }), undefined, ['a']);
+  down.clear();
+  await after(orders().retry(KEY));
+  assert.is((await parent()).status, 'done');
+});
+
+t('a retry with a version frees a run of a deploy that forgot to raise it', async () => {
+  await open(async (context) => [await undoable(context, 'reserve'), await context.waitFor('go')]);
+  code = async (context) => [context.version >= 2 && (await undoable(context, 'reserve')), await context.waitFor('go')];
+  await restart(2);
+  await after(orders().send(KEY, 'go'));
+  assert.match((await parent()).error ?? '', /retry it with version 2/);
+  await after(orders().retry(KEY, { version: 2 }));
+  assert.equal([effects, (await parent()).status], [['reserve'], 'done']);
+});
+
+for (const concurrency of [1, 2])
+  t(
+    `held items of a map with concurrency ${concurrency} ${concurrency > 1 ? 'give up' : 'keep'} their slots`,
+    async () => {
+      const items = [...'abcdef'];
+      await open(({ map, step }) => map(items, (item) => step(item, () => act(item)), { concurrency }), undefined, [
+        'a',
+        'b',
+        'd',
+      ]);
+      assert.equal(effects, concurrency > 1 ? ['c', 'e', 'f'] : []);
+      await restart();
+      down.clear();
+      await after(orders().retry(KEY));
+      assert.equal([await orders().result(KEY), effects.length], [items, 6]);
+    },
+  );
+
+t('unread events, and a step that succeeds after losing, are logged', async () => {
+  await open(({ race, step, sleep }) =>
+    race({ book: () => step('book', () => slow('book')), late: () => sleep('late', 5000) }),
+  );
+  await after(orders().send(KEY, 'approved'), 60_000);
+  assert.match(log(), /step "book" has succeeded after its branch lost/);
+  assert.match(log(), /ended without reading event "approved"/);
+  assert.is((await parent()).early.length, 1);
+  await start();
+  assert.equal((await parent()).early, []);
+});
+
+t('a call says when it finds no run, and calls a failed job no dead letter', async () => {
+  const job = { type: 'start', partitionkey: 'k', data: { to: 'ada' } };
+  await open(
+    ({ call }) => Promise.all([call('a', 'shipping', { type: 'go', partitionkey: 'k' }), call('b', 'label', job)]),
+    undefined,
+    ['label ada'],
+  );
+  assert.match(log(), /finds no run/);
+  assert.is((await parent()).error, 'call "b" failed: its job has used up its attempts: label ada is down');
+});
+
+t.run();
