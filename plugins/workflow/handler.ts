@@ -123,7 +123,7 @@ export class WorkflowHandler {
     const { name, version } = this.#workflow;
     if (version !== undefined || this.#hasExplained) return;
     this.#hasExplained = true;
-    this.#context.log.info(
+    this.#context.log.warn(
       `workflow ${name} has no version, so an outage or a bug undoes its runs. With version: 1, they wait for a retry`,
     );
   }

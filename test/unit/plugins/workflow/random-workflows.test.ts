@@ -160,7 +160,7 @@ class Model {
     const run = (_: unknown, context: RunContext) => interpret(root, context, this.effects);
     const workflow = { name: 'random', startOn: 'start', cancelOn: 'cancel', keepMs: 1e9, retry: {}, run };
     const clock = { now: () => this.#nowMs, elapsedMs: () => this.#nowMs, isVirtual: mode === 'replayed' };
-    const create = () => new WorkflowHandler(unchecked(workflow), unchecked({ clock, log: { info() {}, warn() {} } }));
+    const create = () => new WorkflowHandler(unchecked(workflow), unchecked({ clock, log: { warn() {} } }));
     const kept = create();
     this.#handler = mode === 'killed' ? create : () => kept;
     this.#random = random;
