@@ -15,7 +15,7 @@ const FILES = {
     const handle = (_, { state = 0 }) => ({ state: state + 1, reply: state + 1 });
     export default defineHandler({ name: 'count', state: true, create: () => ({ handle }) });`,
   'order.js': `import { defineWorkflow } from 'threadkeeper/workflow';
-    export default defineWorkflow({ name: 'order', startOn: 'placed', async run(_, { step }) {
+    export default defineWorkflow({ name: 'order', version: 1, startOn: 'placed', async run(_, { step }) {
       const packed = await step('pack', () => process.env.RUN);
       const shipped = await step('ship', () => process.env.RUN === 'first' ? process.kill(process.pid, 'SIGKILL') : process.env.RUN);
       return 'packed ' + packed + ', shipped ' + shipped;
