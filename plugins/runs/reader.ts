@@ -7,6 +7,7 @@ import type { CloudEvent, CurrentKey, Delivery, Reading, StateView } from '../..
 import { COMMANDS, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
+import { positionOf } from './position.ts';
 import { hasEnded, idOf, type RunChange, type RunPhase, type WorkflowRun } from './run-state.ts';
 
 /** Identifies a start. */
@@ -28,7 +29,7 @@ export interface RunReader {
 }
 
 export type RunQuery =
-  | { readonly type: 'run' | 'phase' | 'cancel' }
+  | { readonly type: 'run' | 'phase' | 'position' | 'cancel' }
   | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
   | { readonly type: 'changes'; readonly since?: Progress };
 
@@ -63,6 +64,8 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
       const run = reader.current(key, eventsOf(key));
       return { value: run && { status: run.status, phase: run.phase } };
     }
+    case 'position':
+      return { value: positionOf(reader.current(key, eventsOf(key))) };
     case 'result':
       return readResult(reader, key, query.wanted);
     case 'cancel': {

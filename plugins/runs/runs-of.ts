@@ -12,6 +12,7 @@ import {
 } from '../../core/hooks/index.ts';
 import { awaitResult, within } from './await-result.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
+import { countWork, LABELS_OF_PHASE } from './counts.ts';
 import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
 import { faultInOptions } from './options.ts';
@@ -25,18 +26,6 @@ const COMMANDS_AT_ONCE = 200;
 const COMMAND_TIMEOUT_MS = 3_600_000;
 /** What a worker can store for a run. The start's event needs some of the room. */
 const START_MAX = { keyChars: 65_536, dataBytes: 4_499_000 };
-
-/** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
-const LABELS_OF_PHASE = {
-  waiting: { status: 'running' },
-  delayed: { status: 'running' },
-  running: { status: 'running' },
-  suspended: { status: 'running' },
-  held: { problem: true },
-  done: { status: 'done' },
-  failed: { status: 'failed' },
-  cancelled: { status: 'cancelled' },
-} as const satisfies Record<RunPhase, object>;
 
 type End = StreamEnd<(typeof ENDS)[number]>;
 
@@ -267,23 +256,12 @@ export class Runs<Data = unknown, Result = unknown> {
   async counts(options?: { readonly by: 'phase' }): Promise<RunCounts> {
     const { by } = propertiesOf(options);
     if (by !== undefined && by !== 'phase') throw new RangeError(`counts can count by phase, found ${String(by)}`);
-    const counts = await this.#countWork();
+    const counts = await countWork(this.#runtime, this.#pipeline, { isJob: this.#definition.runs?.isJob });
     // A job is one piece of work.
     if (by === undefined || this.#definition.runs?.isJob) return { ...counts, ...(by && { suspended: 0 }) };
     const byPhase = { ...counts, waiting: 0, delayed: 0, running: 0, suspended: 0 };
     for await (const { run } of this.#select('phase', { status: 'running' })) byPhase[phaseOf(run)] += 1;
     return byPhase;
-  }
-
-  async #countWork(): Promise<RunCounts> {
-    const [{ work, tasks, running: events = 0 }, { held = 0, done = 0, failed = 0, cancelled = 0 }] = await Promise.all(
-      [this.#runtime.statusOf(this.#pipeline), this.#runtime.countStates(this.#pipeline, { by: 'status' })],
-    );
-    const { waiting = 0, delayed = 0, running = 0, uncountedPartitions } = work ?? {};
-    // A job runs only in its task. `work` also has the events around it, and the work of other processes.
-    const between = this.#definition.runs?.isJob ? Math.max(0, Math.min(events, running - (tasks?.running ?? 0))) : 0;
-    const counts = { waiting: waiting + between, delayed, running: running - between, held, done, failed, cancelled };
-    return uncountedPartitions === undefined ? counts : { ...counts, uncountedPartitions };
   }
 
   /** No step starts until `resume`, also after a restart. Starts, cancels and reads continue. */

@@ -72,11 +72,12 @@ export const RUN_VIEW: StateView = {
       throw new NonRetryableError(
         `the new state does not match the handler's schema: ${issue.path.join('.')}: ${issue.message}`,
       );
-    const before = pick(run.head, ['status', 'undoing']);
+    const before = pick(run.head, ['status', 'undoing', 'dueAtMs']);
     store(run, shown as WorkflowRun, state !== undefined && !isHead(state));
     const changes = { ...run.takeChanges(), labels: run.labels() };
     const isSame =
-      Object.keys(changes.entries).length === 0 && isDeepStrictEqual(before, pick(run.head, ['status', 'undoing']));
+      Object.keys(changes.entries).length === 0 &&
+      isDeepStrictEqual(before, pick(run.head, ['status', 'undoing', 'dueAtMs']));
     // Setting the timer of a stuck run would void its dead letter.
     return isSame || (run.head.stuck && state !== undefined)
       ? changes
@@ -203,7 +204,21 @@ function store(run: Run, shown: WorkflowRun, isOld: boolean): void {
   storeSteps(run, given, isOld);
   // An edit may change the path of `run`, so the next replay is not checked.
   if (run.hasChanges) delete head.consumed;
+  moveSleeps(run, given);
   storeEarly(run, given);
+}
+
+/** When a sleep ends does not change the steps before it, so the next replay is still checked. */
+function moveSleeps(run: Run, { steps }: WorkflowRun): void {
+  for (const given of steps.filter(isSleeping)) {
+    const stored = run.steps.get(idOf(given));
+    if (stored !== undefined && stored.dueAtMs !== given.dueAtMs)
+      run.save(Object.assign(stored, { dueAtMs: given.dueAtMs }));
+  }
+}
+
+function isSleeping({ kind, status }: StepRecord): boolean {
+  return kind === 'sleep' && status === 'pending';
 }
 
 function storeSteps(run: Run, { steps, stepsLeftOut = 0 }: WorkflowRun, isOld: boolean): void {
@@ -245,7 +260,7 @@ function isUnchanged(stored: StoredStep, given: StepRecord): boolean {
   if (stored.task !== undefined) return given.status === 'pending';
   if (stored.undo?.task !== undefined)
     return given.undo?.status === 'pending' && isDeepStrictEqual(stored.result, given.result);
-  return isDeepStrictEqual(shownStep(stored), given);
+  return isDeepStrictEqual(shownStep(isSleeping(given) ? { ...stored, dueAtMs: given.dueAtMs } : stored), given);
 }
 
 function storeEarly(run: Run, { early, earlyLeftOut = 0 }: WorkflowRun): void {

@@ -60,7 +60,7 @@ t("the page's health leads to a failed run, whose timeline has its steps", async
   await page.getByRole('link', { name: 'Show these keys' }).click();
   await page.getByRole('row', { name: 'responded with 502' }).getByRole('link', { name: 'uk/1' }).click();
   const changes = page.getByRole('region', { name: 'Timeline' }).locator('.changes li');
-  for (const hasText of [/^invoiceDone/, /^shipFailed.*502/, /^reserveUndone/, /Workflow failed/])
+  for (const hasText of [/^invoiceDone/, /^shipFailed.*502/, /^reserveUndone/, /Run failed/])
     await changes.filter({ hasText }).first().waitFor();
   assert.is(await page.locator('.entry:has(.changes .problem) .dot.good').count(), 0);
   const steps = await page.getByRole('list', { name: 'Steps' }).textContent();
@@ -70,7 +70,7 @@ t("the page's health leads to a failed run, whose timeline has its steps", async
   await assertAccessible(page);
   carrier.isUp = true;
   await confirm(page, 'Retry');
-  await changes.getByText('Workflow done').waitFor();
+  await changes.getByText('Run done').waitFor();
   await page.getByRole('link', { name: 'Healthy', exact: true }).waitFor();
 });
 

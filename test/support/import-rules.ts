@@ -119,6 +119,11 @@ export const IMPORT_RULES: readonly ImportRule[] = [
       'plugins/job/record.ts',
     ],
   },
+  ...['listed-runs', 'run-search', 'run-wake'].map((name) => ({
+    ...runtime('app'),
+    from: `runtime/app/requests/${name}.ts`,
+    areas: [...runtime('app').areas, ...['counts', 'position', 'run-state'].map((one) => `plugins/runs/${one}.ts`)],
+  })),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/runs/retry-run.ts', areas: [...RUNS, 'plugins/job/phases.ts'], packages: [], node: false },
   { from: 'plugins/runs/', areas: RUNS, packages: ['rxjs'], node: true },

@@ -254,7 +254,7 @@ const feeds = {
   ),
 };
 
-function peeksOf(pipeline: string, { pipelines, allProcesses }: OperationHost): Peeks {
+export function peeksOf(pipeline: string, { pipelines, allProcesses }: OperationHost): Peeks {
   if (!allProcesses) return pipelines.keys.peeksOf(pipeline);
   return pipelines.keys.peeksOf(pipeline, async (key) =>
     (await allProcesses.gather('stages', { pipeline, key })).flat(),

@@ -20,6 +20,8 @@ export interface Finding {
   readonly advice: string | null;
   /** The tab of the pipeline's view that lists the events or keys. */
   readonly tab?: 'running' | 'retrying' | 'parked' | 'failed' | 'problems';
+  /** The list of runs shows them under this phase. */
+  readonly phase?: 'held';
 }
 
 export interface PipelineFacts extends PipelineStatus {
@@ -134,9 +136,10 @@ function stalls({ stall }: PipelineFacts): readonly Finding[] {
 
 function ofKeys({ problemKeys = 0, heldKeys = 0, heldCause }: PipelineFacts): readonly Finding[] {
   const keys = problemKeys - heldKeys;
-  const advice = 'Fix the cause and retry them under Runs, or cancel them.';
+  const advice = 'Fix the cause and retry them, or cancel them.';
+  const held: Finding = { ...warn('Held runs', describeHeld(heldKeys, heldCause), advice), phase: 'held' };
   return [
-    ...(heldKeys > 0 ? [warn('Held runs', describeHeld(heldKeys, heldCause), advice)] : []),
+    ...(heldKeys > 0 ? [held] : []),
     ...(keys > 0
       ? [warn('Keys with problems', `${count(keys, 'key')} ${keys === 1 ? 'needs' : 'need'} attention`)]
       : []),

@@ -31,8 +31,9 @@ const LIBRARIES: Readonly<Record<string, string>> = {
 };
 
 const MODULES = existsSync(FOLDER) ? readdirSync(FOLDER).filter((name) => name.endsWith('.js')) : [];
-/** The key's screen loads when it is opened. */
-const FIRST_MODULES = MODULES.filter((name) => !name.startsWith('key') || name === 'key-search.js');
+/** The key's screen, the list of runs and the configuration load when they are opened. */
+const LATER = /^(key(?!-search)|runs\.|run-(actions|changes|waits)|config\.)/;
+const FIRST_MODULES = MODULES.filter((name) => !LATER.test(name));
 
 /** The page's URLs are relative, so a proxy's prefix must end with a slash. Only the browser knows whether it does. */
 const ADD_SLASH =

@@ -12,6 +12,8 @@ import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
 import { RUN_REQUESTS } from './run-requests.ts';
+import { RUN_SEARCH_REQUESTS } from './run-search.ts';
+import { RUN_WAKE_REQUESTS } from './run-wake.ts';
 import { SESSION_REQUESTS } from './session-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
@@ -23,6 +25,8 @@ export type CommandRequests = typeof REPLICA_REQUESTS &
   typeof PIPELINE_REQUESTS &
   typeof KEY_REQUESTS &
   typeof RUN_REQUESTS &
+  typeof RUN_SEARCH_REQUESTS &
+  typeof RUN_WAKE_REQUESTS &
   typeof CONFIG_REQUESTS &
   typeof BACKUP_REQUESTS &
   typeof LOSS_REQUESTS &
@@ -38,6 +42,8 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     PIPELINE_REQUESTS,
     KEY_REQUESTS,
     RUN_REQUESTS,
+    RUN_SEARCH_REQUESTS,
+    RUN_WAKE_REQUESTS,
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,
     LOSS_REQUESTS,

@@ -4,7 +4,6 @@ import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { type Labels, PROBLEM_LABEL } from '../../../core/events/labels/labels.ts';
 import { matches } from '../../../core/events/results/redrive.ts';
 import type { KeyTimer } from '../../../core/events/state/key-record.ts';
-import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { pluginMessageOf } from '../../../core/kit/errors.ts';
 import { derived, flag, number, text } from '../../../core/kit/fields.ts';
@@ -12,9 +11,9 @@ import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin
 import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/operations/keys/timelines.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
+import { type ListedRun, listedRuns, storedKeyOf } from './listed-runs.ts';
 import { plain } from './operation-requests.ts';
 import type { ShownLetter } from './pipeline-requests.ts';
-import { type RunRow, rowOf } from './run-row.ts';
 
 const TIMERS_MAX = 100;
 const LETTERS_MAX = 20;
@@ -23,6 +22,7 @@ const PREVIEW_CHARS = 200;
 /** What one pipeline has of a key. */
 export interface KeyPart {
   readonly pipeline: string;
+  readonly topic: string;
   readonly hasState: boolean;
   /** Whether the key has a state, timers, labels, entries or tasks. */
   readonly isStored: boolean;
@@ -30,7 +30,7 @@ export interface KeyPart {
   readonly hasTasks: boolean;
   readonly state?: unknown;
   /** Null unless the state is a workflow's run. */
-  readonly run: RunRow | null;
+  readonly run: ListedRun | null;
   readonly labels?: Labels | undefined;
   readonly timers: readonly KeyTimer[];
   /** Its newest dead letters that were neither redriven nor discarded. */
@@ -78,7 +78,7 @@ export const KEY_REQUESTS = {
   ),
   'keys.show': answered('read', { key: text() }, async ({ key }, { host }): Promise<KeyReport> => {
     const { config } = host.pipelines;
-    const parts = await Promise.all(config.pipelines.map(({ name }) => partOf(host, name, key)));
+    const parts = await Promise.all(config.pipelines.map((one) => partOf(host, one, key)));
     return { keepMs: config.timeline?.keepMs ?? 0, parts };
   }),
   'keys.problems': answered('read', { pipeline: text(), ...page }, async ({ pipeline, ...range }, { host }) => {
@@ -104,29 +104,24 @@ export const KEY_REQUESTS = {
   ),
 } satisfies AdminRequestGroup<Runtime>;
 
-/** A key as it is stored, without its handler's view. */
-export async function storedKeyOf(
-  { pipelines }: Runtime,
-  pipeline: string,
+async function partOf(
+  host: Runtime,
+  { name: pipeline, topic }: Readonly<Record<'name' | 'topic', string>>,
   key: string,
-): Promise<KeyEntry | undefined> {
-  const { entries } = await pipelines.keysOf(pipeline).entries({ prefix: key, after: null, limit: 1, raw: true });
-  return entries.find((one) => one.key === key);
-}
-
-async function partOf(host: Runtime, pipeline: string, key: string): Promise<KeyPart> {
+): Promise<KeyPart> {
   const { pipelines } = host;
   const letters = (await host.deadLetters(pipeline)).filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
   const hasState = pipelines.hasState(pipeline);
   const stored = hasState ? await storedKeyOf(host, pipeline, key) : undefined;
   return {
     pipeline,
+    topic,
     hasState,
     isStored: stored !== undefined,
     hasEntries: stored?.hasEntries === true,
     hasTasks: stored?.hasTasks === true,
     state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
-    run: stored === undefined ? null : rowOf(stored),
+    run: (await listedRuns(host, pipeline, stored === undefined ? [] : [stored]))[0] ?? null,
     labels: stored?.labels,
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
     letters: letters.map((letter) => ({ ...letter, detail: pluginMessageOf(letter.cause) })),

@@ -3,18 +3,16 @@
  * A workflow is a plugin, so these requests know only what it stores: a run's labels, the head of its state, and the timers `retry` and `cancel`.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { NewestKeys } from '../../../core/events/labels/newest-keys.ts';
 import { type KeyChange, TIMER_EVENT } from '../../../core/events/state/key-record.ts';
 import { type KeyEntry, PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
-import { flag, list, number, oneOf, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
+import { flag, list, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
-import { wallMs } from '../../kit/clock.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
-import { storedKeyOf } from './key-requests.ts';
-import { isCancelledWithAll, type RunRow, rowOf } from './run-row.ts';
+import { storedKeyOf } from './listed-runs.ts';
+import { type RunRow, rowOf } from './run-row.ts';
+import { FILTER, hasRuns, matchingRuns } from './run-search.ts';
 
 export interface RunCounts {
   readonly byStatus: Readonly<Record<string, number>>;
@@ -23,23 +21,10 @@ export interface RunCounts {
 }
 
 const pipeline = text();
-const time = optional(number({ min: 0, max: Date.UTC(9999, 0) }));
-/** The times are those of a run's start. A run without the label `started` counts as older than all others. */
-const FILTER = { status: optional(text()), sinceMs: time, untilMs: time };
-type Filter = ValuesOf<typeof FILTER>;
 /** With the filter that has found the keys, a change spares the runs that have left it since. */
 const CHANGE = { pipeline, keys: list(text()), ...FILTER };
 
 export const RUN_REQUESTS = {
-  'runs.pipelines': answered('read', {}, async (_, { host }) => {
-    const names: string[] = [];
-    for (const { name, stall } of host.pipelines.status().pipelines) {
-      const isConfigured = host.pipelines.config.pipelines.some((one) => one.name === name);
-      // A query would wait for a store that loads.
-      if (isConfigured && stall?.cause !== 'loading' && (await hasRuns(host, name))) names.push(name);
-    }
-    return names;
-  }),
   'runs.count': answered(
     'read',
     { pipeline, prefix: page.prefix },
@@ -60,37 +45,6 @@ export const RUN_REQUESTS = {
       const where = { ...(status !== null && { status }), ...(problems && { problem: problems }) };
       const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, where, raw: true });
       return { entries: entries.flatMap((one) => rowOf(one) ?? []), next };
-    },
-  ),
-  'runs.newest': answered('read', { pipeline, ...FILTER, ...page }, async (params, { host, signal }) => {
-    const { pipeline, status, sinceMs, untilMs, ...range } = params;
-    const times = { by: 'started', since: labelOf(sinceMs), until: labelOf(untilMs) };
-    const search = new NewestKeys({ ...range, ...times, where: { status: status ?? true } });
-    for (; ; await nextTurn(undefined, { signal })) {
-      const found = await host.pipelines.keysOf(pipeline).query(({ labels }) => search.step(labels));
-      if (found === null) continue;
-      const stored = await Promise.all(found.keys.map((key) => storedKeyOf(host, pipeline, key)));
-      return { entries: stored.flatMap((one) => (one && rowOf(one)) ?? []), next: found.next };
-    }
-  }),
-  /** The keys that a change of all matching runs would cover. A retry of all spares the runs that have refused their work. */
-  'runs.select': answered(
-    'read',
-    { pipeline, to: oneOf(['retry', 'cancel']), ...FILTER, ...page },
-    async ({ pipeline, to, prefix, after, limit, ...given }, { host }) => {
-      const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs()) };
-      const where = {
-        ...(filter.status !== null && { status: filter.status }),
-        ...(to === 'retry' && { problem: true as const }),
-      };
-      const { entries, next } = await host.pipelines
-        .keysOf(pipeline)
-        .entries({ prefix, after, limit, where, raw: true });
-      const chosen = entries.filter((one) => {
-        const run = matching(one, filter);
-        return run !== null && (to === 'retry' ? run.canRetry : isCancelledWithAll(run, filter.status));
-      });
-      return { entries: chosen.map(({ key }) => key), next, untilMs: filter.untilMs };
     },
   ),
   /** Leaves out the keys that have no run to cancel. */
@@ -119,17 +73,6 @@ export const RUN_REQUESTS = {
   }),
 } satisfies AdminRequestGroup<Runtime>;
 
-async function hasRuns({ pipelines }: Runtime, pipeline: string): Promise<boolean> {
-  if (!pipelines.hasState(pipeline)) return false;
-  for (const where of [{ workflow: true } as const, {}]) {
-    const { entries } = await pipelines
-      .keysOf(pipeline)
-      .entries({ prefix: '', after: null, limit: 1, where, raw: true });
-    if (entries.some(rowOf)) return true;
-  }
-  return false;
-}
-
 async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEntry): Promise<void> {
   try {
     await host.setState(pipeline, key, { state }, { ifState: state });
@@ -146,9 +89,12 @@ async function change(
   changeOf: (run: RunRow, stored: KeyEntry) => KeyChange | false,
 ): Promise<ReadonlySet<unknown>> {
   if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
-  const changed = [...new Set(keys)].map(async (key) => {
-    const stored = await storedKeyOf(host, pipeline, key);
-    const run = stored && matching(stored, filter);
+  const found = await Promise.all([...new Set(keys)].map((key) => storedKeyOf(host, pipeline, key)));
+  const entries = found.flatMap((one) => one ?? []);
+  const runs = new Map((await matchingRuns(host, pipeline, entries, filter)).map((run) => [run.key, run]));
+  const changed = entries.map(async (stored) => {
+    const { key } = stored;
+    const run = runs.get(key);
     const wanted = run && changeOf(run, stored);
     if (wanted) await host.setState(pipeline, key, wanted);
     return wanted ? [key] : [];
@@ -160,17 +106,6 @@ async function change(
 function retryOf({ canRetry, status, workflow }: RunRow, { labels }: KeyEntry): KeyChange | false {
   const running = status !== 'running' && { labels: { workflow, status: 'running', started: labels?.started } };
   return canRetry && { timers: { retry: { afterMs: 0 } }, ...running };
-}
-
-function matching(stored: KeyEntry, { status, sinceMs, untilMs }: Filter): RunRow | null {
-  const run = rowOf(stored);
-  const startedMs = Date.parse(stored.labels?.started ?? '') || -1;
-  const isInTime = startedMs >= (sinceMs ?? -1) && startedMs < (untilMs ?? Infinity);
-  return isInTime && (status === null || run?.status === status) ? run : null;
-}
-
-function labelOf(timeMs: number | null): string | null {
-  return timeMs === null ? null : new Date(timeMs).toISOString();
 }
 
 function sum(counts: readonly number[]): number {

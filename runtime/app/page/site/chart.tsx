@@ -34,7 +34,7 @@ export function HistoryCharts({ pipeline }: { readonly pipeline: string | null }
   const times = agesMs.map((ageMs) => (timeMs - ageMs) / 1000);
   const rates: readonly Line[] = [
     { label: 'handled', color: 'blue', values: handled },
-    { label: 'failed', color: 'red', values: failed },
+    { label: 'errors', color: 'red', values: failed },
   ];
   return (
     <div class="charts">

@@ -67,7 +67,7 @@ export function Findings({ findings }: { readonly findings: readonly NamedFindin
   if (findings.length === 0) return null;
   return (
     <ul class="findings" aria-label="Problems">
-      {findings.map(({ level, label, detail, advice, pipeline, tab }, index) => (
+      {findings.map(({ level, label, detail, advice, pipeline, tab, phase }, index) => (
         <li key={index} class={level}>
           <Icon name={level} />
           <p>
@@ -79,7 +79,11 @@ export function Findings({ findings }: { readonly findings: readonly NamedFindin
             <b>{label}:</b> {detail}
             {tab === 'problems' && pipeline !== undefined && (
               <small>
-                <a href={linkTo('pipelines', { name: pipeline, tab })}>Show these keys</a>
+                {phase === undefined ? (
+                  <a href={linkTo('pipelines', { name: pipeline, tab })}>Show these keys</a>
+                ) : (
+                  <a href={linkTo('runs', { pipeline, phase })}>Show these runs</a>
+                )}
               </small>
             )}
             {advice !== null && <small>{advice}</small>}

@@ -19,7 +19,7 @@ interface PartProps {
 }
 
 export function Part({ name: key, part, hasStream }: PartProps & { readonly hasStream: boolean }): JSX.Element {
-  const { pipeline, state, timers, labels, hasTasks, hasEntries } = part;
+  const { pipeline, topic, state, timers, labels, hasTasks, hasEntries } = part;
   const run = isRun(state) ? state : null;
   const stored = (
     <>
@@ -55,12 +55,13 @@ export function Part({ name: key, part, hasStream }: PartProps & { readonly hasS
       {run === null ? (
         stored
       ) : (
-        <Run run={run}>
+        <Run run={run} phase={part.run?.phase ?? null} address={{ pipeline, topic, key }}>
           {stored}
           {entries}
         </Run>
       )}
-      {timers.length > 0 && <Timers name={key} part={part} />}
+      {/* A run's timers are the plugin's. Firing one would time out whichever wait is next. */}
+      {run === null && timers.length > 0 && <Timers name={key} part={part} />}
       {hasTasks && <Tasks pipeline={pipeline} name={key} areSteps={run !== null} />}
       {hasStream && <Stream pipeline={pipeline} name={key} />}
       {run === null && entries}

@@ -2,14 +2,15 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { TimelineEntry } from '#core/events/timeline/entry.js';
+import type { RunPhase } from '#runtime/app/requests/listed-runs.js';
 import { Icon, type IconName } from './icons.js';
 import { KeyLink } from './key-search.js';
-import { RunStatus } from './runs.js';
+import { PhaseBadge } from './run-phases.js';
+import { EndSleep, type RunAddress, SendEvent, StartNow } from './run-waits.js';
 import { Badge, countText, distanceText, durationText, Excerpt, Text, type Tone, When } from './widgets.js';
 
 const STEPS_SHOWN = 100;
-const CHANGES_SHOWN = 8;
+const EVENTS_SHOWN = 20;
 
 interface Progress {
   readonly status: string;
@@ -20,7 +21,7 @@ interface Progress {
   readonly endedAtMs?: number;
 }
 
-interface Step extends Progress {
+export interface Step extends Progress {
   readonly kind?: string;
   readonly name: string;
   readonly nth?: number;
@@ -45,6 +46,11 @@ interface RunState extends Progress {
   readonly startedAtMs?: number;
   readonly event?: { readonly data?: unknown };
   readonly parent?: { readonly pipeline: string; readonly key: string };
+  readonly early?: readonly {
+    readonly atMs: number;
+    readonly event: { readonly type: string; readonly data?: unknown };
+  }[];
+  readonly earlyLeftOut?: number;
   readonly shown?: unknown;
   readonly result?: unknown;
 }
@@ -60,7 +66,7 @@ const MARKS: Readonly<Record<string, readonly [Tone, IconName]>> = {
   pending: ['busy', 'dots'],
   failed: ['bad', 'cross'],
 };
-const UNDOS: Readonly<Record<string, string>> = {
+export const UNDOS: Readonly<Record<string, string>> = {
   pending: 'Undoing',
   done: 'Undone',
   failed: 'Undo failed',
@@ -68,22 +74,24 @@ const UNDOS: Readonly<Record<string, string>> = {
 };
 
 export function isRun(state: unknown): state is RunState {
-  const { steps } = fieldsOf(state);
-  return isStoredRun(state) && Array.isArray(steps) && steps.every(isStep);
+  const { workflow, status, callers, steps } = fieldsOf(state);
+  const hasHead = typeof workflow === 'string' && typeof status === 'string' && Array.isArray(callers);
+  return hasHead && Array.isArray(steps) && steps.every(isStep);
 }
 
-/** The timeline has a run as it is stored, with its steps in entries. */
-export function isStoredRun(state: unknown): boolean {
-  const { workflow, status, callers } = fieldsOf(state);
-  return typeof workflow === 'string' && typeof status === 'string' && Array.isArray(callers);
-}
-
-function isStep(step: unknown): step is Step {
+export function isStep(step: unknown): step is Step {
   return typeof fieldsOf(step).name === 'string' && Number.isFinite(fieldsOf(step).startedAtMs);
 }
 
-/** @param children  its labels, state and entries, which load when you open them */
-export function Run({ run, children }: { run: RunState; children: ComponentChildren }): JSX.Element {
+interface RunProps {
+  readonly run: RunState;
+  readonly phase: RunPhase | null;
+  readonly address: RunAddress;
+  /** Its labels, state and entries, which load when you open them. */
+  readonly children: ComponentChildren;
+}
+
+export function Run({ run, phase, address, children }: RunProps): JSX.Element {
   const { workflow, status, undoing, steps, stepsLeftOut = 0, error, version, isJob, parent } = run;
   const [isOpen, setOpen] = useState(false);
   const [count, setCount] = useState(STEPS_SHOWN);
@@ -97,7 +105,8 @@ export function Run({ run, children }: { run: RunState; children: ComponentChild
       <p class="what">
         {isJob ? 'Job' : 'Workflow'} <b>{workflow}</b>
         {version !== undefined && !isJob && <span class="quiet">version {version}</span>}
-        {isUndoing ? <Badge tone="warn">Undoing</Badge> : <RunStatus status={status} />}
+        <PhaseBadge phase={phase} />
+        {isUndoing && <span class="quiet">ending as {undoing}</span>}
         {run.startedAtMs !== undefined && (
           <small class="source">
             started <When ms={run.startedAtMs} />
@@ -109,7 +118,11 @@ export function Run({ run, children }: { run: RunState; children: ComponentChild
           Called by <KeyLink name={parent.key} /> in {parent.pipeline}
         </p>
       )}
-      {run.dueAtMs !== undefined && <p>It begins {distanceText(run.dueAtMs)}.</p>}
+      {run.dueAtMs !== undefined && (
+        <div class="actions">
+          It begins {distanceText(run.dueAtMs)}. <StartNow to={address} dueAtMs={run.dueAtMs} />
+        </div>
+      )}
       <Cause error={error} stack={isOfStep ? undefined : run.stack} />
       <Value label="Input" value={run.event?.data} />
       <Value label="Shows" value={run.shown} />
@@ -128,9 +141,12 @@ export function Run({ run, children }: { run: RunState; children: ComponentChild
       )}
       <ol class="timeline" aria-label="Steps">
         {shown.map((step) => (
-          <StepRow key={`${step.kind}/${step.name}/${step.nth}`} step={step} span={span} endMs={endOf(step, run)} />
+          <StepRow key={`${step.kind}/${step.name}/${step.nth}`} step={step} span={span} endMs={endOf(step, run)}>
+            <WaitAction step={step} run={run} phase={phase} address={address} />
+          </StepRow>
         ))}
       </ol>
+      <UnreadEvents run={run} />
       <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
         <summary>Labels, state and entries</summary>
         {isOpen && children}
@@ -139,80 +155,37 @@ export function Run({ run, children }: { run: RunState; children: ComponentChild
   );
 }
 
-/** What one entry has done to a run, as sentences. A difference of its JSON would be mostly times. */
-export function RunChanges({
-  before,
-  entry,
-}: {
-  readonly before: unknown;
-  readonly entry: TimelineEntry;
-}): JSX.Element {
-  const { state, entries, moreEntries = 0 } = entry;
-  const { workflow, status, undoing } = fieldsOf(state);
-  // Up to data format 6, the state had the steps.
-  const known = new Set(isRun(before) ? before.steps.map((step) => JSON.stringify(step)) : []);
-  const changes = isRun(state)
-    ? state.steps.filter((step) => !known.has(JSON.stringify(step))).map((step) => [step.name, changeOf(step)])
-    : (entries ?? []).flatMap(({ name, value, isCut }) => {
-        if (!name.startsWith('step/')) return [];
-        if (isCut) return cutChangeOf(String(value), undoing ?? fieldsOf(before).undoing);
-        return isStep(value) ? [[value.name, changeOf(value)]] : [];
-      });
-  const more = Math.max(0, changes.length - CHANGES_SHOWN) + moreEntries;
-  const lines = [
-    ...changes.slice(-CHANGES_SHOWN),
-    ...(more > 0 ? [['…', `and ${countText(more, 'more change')}`]] : []),
-    ...(fieldsOf(before).status === status ? [] : [[String(workflow), `Workflow ${status}`]]),
-  ];
-  return (
-    <ul class="changes">
-      {lines.map(([name, text], index) => (
-        <li key={index}>
-          <b>{name}</b>
-          <span class={/^(\w+ )?failed/i.test(text ?? '') ? 'problem' : ''}>{text}</span>
-        </li>
+function WaitAction({ step, run, phase, address }: Omit<RunProps, 'children'> & { step: Step }): JSX.Element | null {
+  const { kind, status, name, nth, dueAtMs = 0 } = step;
+  if (status !== 'pending' || run.undoing !== undefined) return null;
+  if (kind === 'waitFor') return <SendEvent to={address} type={name} isHeld={phase === 'held'} />;
+  return kind === 'sleep' && phase !== 'held' ? <EndSleep to={address} {...{ name, nth, dueAtMs }} /> : null;
+}
+
+function UnreadEvents({ run: { early = [], earlyLeftOut = 0 } }: { readonly run: RunState }): JSX.Element | null {
+  const more = Math.max(0, early.length - EVENTS_SHOWN) + earlyLeftOut;
+  return early.length + more === 0 ? null : (
+    <section class="block" aria-label="Unread events">
+      <h4>Events that no wait has taken</h4>
+      {early.slice(0, EVENTS_SHOWN).map(({ atMs, event }, at) => (
+        <p key={at}>
+          <b>{event.type}</b> <When ms={atMs} /> <Excerpt value={event.data} />
+        </p>
       ))}
-    </ul>
+      {more > 0 && <p class="quiet">and {countText(more, 'more event')}</p>}
+    </section>
   );
-}
-
-/** The timeline has only the beginning of a large step: its name and status, and not its undo. */
-function cutChangeOf(json: string, undoing: unknown): string[][] {
-  const [, name, status] = /"name":("(?:[^"\\]|\\.)*").*?"status":"(\w+)"/.exec(json) ?? [];
-  if (name === undefined) return [];
-  return [[JSON.parse(name), status === 'failed' ? 'Failed' : status === 'done' && !undoing ? 'Done' : 'Updated']];
-}
-
-function changeOf(step: Step): string {
-  const { kind, status, error, undo } = step;
-  if (step.isReset) return 'Reset for a retry';
-  if (undo !== undefined) return [UNDOS[undo.status], messageOf(undo.error)].filter(Boolean).join(': ');
-  if (status !== 'pending')
-    return [progressOf(step), status === 'failed' && messageOf(error)].filter(Boolean).join(': ');
-  if (step.isHeld) return `Failed, and is held: ${messageOf(error)}`;
-  if (error !== undefined) return `Failed, and will be retried: ${messageOf(error)}`;
-  return kind === 'waitFor' ? 'Waiting for this event' : kind === 'sleep' ? 'Sleeping' : 'Scheduled';
 }
 
 function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === 'object' ? { ...value } : {};
 }
 
-function messageOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   return String(fieldsOf(error).message ?? error ?? '');
 }
 
-/** Whether the entry records a failure of a step or of the run. The call that has recorded it was a success. */
-export function isRunFailure({ state, entries, labels }: TimelineEntry): boolean {
-  const hasFailed = ({ value, isCut }: { value: unknown; isCut?: boolean }) =>
-    isCut ? cutChangeOf(String(value), undefined)[0]?.[1] === 'Failed' : isStep(value) && markOf(value)[0] === 'bad';
-  return (
-    isStoredRun(state) &&
-    (fieldsOf(state).status === 'failed' || labels?.problem !== undefined || (entries ?? []).some(hasFailed))
-  );
-}
-
-function markOf({ kind, status, error, result, undo, isHeld }: Step): readonly [Tone, IconName] {
+export function markOf({ kind, status, error, result, undo, isHeld }: Step): readonly [Tone, IconName] {
   if (isHeld || undo?.status === 'failed' || undo?.status === 'stuck') return ['bad', 'cross'];
   if (undo !== undefined && status !== 'failed') return [undo.status === 'done' ? 'quiet' : 'warn', 'undo'];
   if (status === 'pending' && error !== undefined) return ['warn', 'dots'];
@@ -245,7 +218,15 @@ function Value({ label, value }: { readonly label: string; readonly value: unkno
   );
 }
 
-function StepRow({ step, span, endMs }: { step: Step; span: Span; endMs: number }): JSX.Element {
+interface StepProps {
+  readonly step: Step;
+  readonly span: Span;
+  readonly endMs: number;
+  /** What you can do with it. */
+  readonly children: ComponentChildren;
+}
+
+function StepRow({ step, span, endMs, children }: StepProps): JSX.Element {
   const { kind, name, nth, status, startedAtMs, attempts = 0, error, undo, child, result } = step;
   const share = (ms: number): string => `${(100 * ms) / Math.max(1, span.toMs - span.fromMs)}%`;
   const [tone, icon] = markOf(step);
@@ -267,10 +248,13 @@ function StepRow({ step, span, endMs }: { step: Step; span: Span; endMs: number 
             <When ms={startedAtMs} />
           </small>
         </p>
-        <small>
-          {progressOf(step)}
-          {attempts > (error === undefined ? 1 : 0) && ` · ${countText(attempts, 'attempt')}`}
-        </small>
+        <div class="actions">
+          <small>
+            {progressOf(step)}
+            {attempts > (error === undefined ? 1 : 0) && ` · ${countText(attempts, 'attempt')}`}
+          </small>
+          {children}
+        </div>
         {child !== undefined && (
           <p>
             Calls <KeyLink name={child.key} />
@@ -293,14 +277,24 @@ function StepRow({ step, span, endMs }: { step: Step; span: Span; endMs: number 
   );
 }
 
-function progressOf({ kind, status, startedAtMs, endedAtMs, dueAtMs, error, result, isHeld, hasLost }: Step): string {
+export function progressOf({
+  kind,
+  status,
+  startedAtMs,
+  endedAtMs,
+  dueAtMs,
+  error,
+  result,
+  isHeld,
+  hasLost,
+}: Step): string {
   if (isHeld) return 'Held until you retry or cancel the run';
   const due = dueAtMs === undefined ? null : distanceText(dueAtMs);
   if (status === 'pending' && kind === 'waitFor') return `Waits for this event${due ? `; times out ${due}` : ''}`;
   if (status === 'pending' && kind === 'call') return 'Waits for the reply';
   if (status === 'pending' && kind === 'emit') return 'Not emitted yet';
   if (status === 'pending' && kind === 'sleep') return `Sleeps; wakes ${due}`;
-  if (status === 'pending') return error !== undefined && due !== null ? `Next attempt ${due}` : 'Running';
+  if (status === 'pending') return error !== undefined && due !== null ? `Next attempt ${due}` : 'In progress';
   if (status === 'abandoned') return hasLost ? 'Lost its race' : 'Abandoned';
   const took = durationText((endedAtMs ?? startedAtMs) - startedAtMs);
   if (status === 'failed') return `Failed after ${took}`;

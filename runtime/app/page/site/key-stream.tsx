@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { StreamItem } from '#core/events/streams/stream-reader.js';
 import { type Params, stream, wordsOf } from './api.js';
-import { RunStatus } from './runs.js';
+import { PhaseBadge } from './run-phases.js';
 import { Problem } from './widgets.js';
 
 const OUTPUTS_MAX = 10;
@@ -51,7 +51,7 @@ export function Stream({
       {outputs.slice(0, OUTPUTS_MAX).map(([task, { status, parts, isCut }]) => (
         <div key={task} class="output">
           <p class="what">
-            <b>{task}</b> <RunStatus status={status} />
+            <b>{task}</b> <PhaseBadge phase={status} />
           </p>
           <section aria-label={`Output of ${task}`} tabIndex={0}>
             <pre>{(isCut ? '…' : '') + parts.map(({ text }) => text).join('')}</pre>

@@ -33,7 +33,7 @@ export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Elemen
     ask('pipelines.setState', { pipeline, key, tasks: { [name]: null } }).then(again);
   return (
     <section class="block" aria-label={`Tasks in ${pipeline}`}>
-      <h4>Tasks</h4>
+      <h4>{areSteps ? 'Steps in progress' : 'Tasks'}</h4>
       <Problem text={problem} />
       <ul class="list tasks">
         {items?.map((task) => {

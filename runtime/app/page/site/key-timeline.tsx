@@ -4,8 +4,8 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import { Icon, type IconName } from './icons.js';
-import { isRunFailure, isStoredRun, RunChanges } from './key-run.js';
 import { linkTo } from './route.js';
+import { isRunEntry, isRunFailure, RunChanges, runTitleOf } from './run-changes.js';
 import { Badge, countText, durationText, type Tone } from './widgets.js';
 
 const CHANGES_MAX = 8;
@@ -23,12 +23,8 @@ const OUTCOMES: Readonly<Record<TimelineEntry['outcome'], readonly [tone: Tone, 
   running: ['busy', 'dots', 'Running'],
 };
 
-export function titleOf({ event, outcome, state, timers }: TimelineEntry): string {
-  if (outcome === 'set' && isStoredRun(state) && timers?.some(({ name }) => name === 'cancel'))
-    return 'Cancel requested';
-  if (outcome === 'set')
-    return isStoredRun(state) && timers?.some(({ name }) => name === 'retry') ? 'Retry requested' : 'Key edited';
-  if ((event.timer ?? event.task) !== undefined && isStoredRun(state)) return 'Workflow continued';
+export function titleOf({ event, outcome }: TimelineEntry): string {
+  if (outcome === 'set') return 'Key edited';
   if (event.type === 'threadkeeper.task') return event.task === undefined ? 'Task ended' : `Task ${event.task} ended`;
   return event.type === 'threadkeeper.timer' ? `Timer ${event.timer ?? ''}`.trim() : event.type;
 }
@@ -46,9 +42,11 @@ interface TimelineProps {
 
 export function Timeline({ entries, marked, isWhole }: TimelineProps): JSX.Element {
   const known = new Map<string, Before>();
+  const withRuns = new Set(entries.filter(isRunEntry).map(({ pipeline }) => pipeline));
   const rows = entries.map((entry, index) => {
     const before = known.get(entry.pipeline);
     if (entry.state !== undefined) known.set(entry.pipeline, entry);
+    const isOfRun = withRuns.has(entry.pipeline);
     const day = dayOf(entry);
     const next = entries[index + 1];
     const key = entry.cursor ?? `${entry.pipeline}/${entry.event.id}/${index}`;
@@ -58,7 +56,7 @@ export function Timeline({ entries, marked, isWhole }: TimelineProps): JSX.Eleme
           {day}
         </li>
       ),
-      <Entry key={key} {...{ entry, before, isWhole }} isMarked={entry.event.id === marked} />,
+      <Entry key={key} {...{ entry, before, isWhole, isOfRun }} isMarked={entry.event.id === marked} />,
     ];
   });
   if (entries.length === 0) return <p class="empty">No entries.</p>;
@@ -78,13 +76,15 @@ interface EntryProps {
   /** The pipeline's state before it; undefined if no shown entry has it. */
   readonly before: Before | undefined;
   readonly isWhole: boolean;
+  /** Whether its pipeline is a workflow or a job. */
+  readonly isOfRun: boolean;
   readonly isMarked: boolean;
 }
 
-function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
+function Entry({ entry, before, isWhole, isOfRun, isMarked }: EntryProps): JSX.Element {
   const { pipeline, atMs, event, outcome, attempts, error, reason, emitted, moreEmitted, cursor } = entry;
-  const [tone, icon, label] =
-    outcome === 'handled' && isRunFailure(entry) ? (['bad', 'cross', 'Failed'] as const) : OUTCOMES[outcome];
+  const failure = ['bad', 'cross', entry.labels?.status === 'held' ? 'Held' : 'Failed'] as const;
+  const [tone, icon, label] = outcome === 'handled' && isRunFailure(entry) ? failure : OUTCOMES[outcome];
   const { topic, id, partition, offset } = event;
   const time = new Date(atMs);
   const row = useRef<HTMLLIElement>(null);
@@ -97,11 +97,11 @@ function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
         {cursor === undefined ? 'now' : time.toLocaleTimeString(undefined, { hourCycle: 'h23' })}
       </time>
       <span class={`dot ${tone}`}>
-        <Icon name={tone === 'good' && event.timer !== undefined ? 'schedules' : icon} />
+        <Icon name={tone === 'good' && event.timer !== undefined && !isOfRun ? 'schedules' : icon} />
       </span>
       <div>
         <p class="what">
-          <b>{titleOf(entry)}</b>
+          <b>{isOfRun ? runTitleOf(entry) : titleOf(entry)}</b>
           <span class="quiet">in {pipeline}</span>
           {outcome === 'handled' || outcome === 'set' ? (
             <span class="hidden">{label}</span>
@@ -123,7 +123,7 @@ function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
             {error}
           </p>
         )}
-        <Changes entry={entry} before={before} isWhole={isWhole} />
+        {isOfRun ? <RunChanges entry={entry} before={before} /> : <Changes {...{ entry, before, isWhole }} />}
         {emitted.map((one) => (
           <p key={one.id} class="effect">
             <Icon name="arrow" /> Emitted to{' '}
@@ -143,9 +143,10 @@ function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
   );
 }
 
-function Changes(props: Omit<EntryProps, 'isMarked'>): JSX.Element {
+type ChangesProps = Pick<EntryProps, 'entry' | 'before' | 'isWhole'>;
+
+function Changes(props: ChangesProps): JSX.Element {
   const { entry, before } = props;
-  if (isStoredRun(entry.state) && entry.outcome !== 'set') return <RunChanges before={before?.state} entry={entry} />;
   const labels = entry.state === undefined ? [] : changesOf(before?.labels ?? {}, entry.labels ?? {}, '');
   return (
     <>
@@ -195,7 +196,7 @@ function ChangeList({ rows }: { readonly rows: readonly JSX.Element[] }): JSX.El
   );
 }
 
-function StateChanges({ entry, before, isWhole }: Omit<EntryProps, 'isMarked'>): JSX.Element {
+function StateChanges({ entry, before, isWhole }: ChangesProps): JSX.Element {
   const { state, timers = [], atMs, event, isCut } = entry;
   // Without the state before it, only the result is known.
   const isComparable = before === undefined ? isWhole : before.isCut !== true;

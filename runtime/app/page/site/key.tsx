@@ -10,11 +10,12 @@ import { ask } from './api.js';
 import { Icon } from './icons.js';
 import { Part } from './key-part.js';
 import { Erase } from './key-repairs.js';
-import { isRun } from './key-run.js';
 import { KeysOfTenant } from './key-search.js';
 import { Timeline, titleOf } from './key-timeline.js';
 import { useAnswer, usePieces } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
+import { runTitleOf } from './run-changes.js';
+import { PhaseBadge } from './run-phases.js';
 import { tenantText } from './tenants.js';
 import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem, Repair } from './widgets.js';
 
@@ -24,6 +25,17 @@ const LIMIT_MAX = 1000;
 /** Each takes one of the browser's six connections. */
 const STREAMS_MAX = 3;
 const ALL = 'All pipelines';
+/** A key with runs in several pipelines shows the first of their phases. */
+const PHASES_BY_URGENCY = [
+  'held',
+  'failed',
+  'running',
+  'waiting',
+  'delayed',
+  'suspended',
+  'cancelled',
+  'done',
+] as const;
 /** You cannot cancel these. */
 const OWN_EVENTS = new Map([
   ['threadkeeper.timer', 'A timer'],
@@ -135,15 +147,17 @@ interface KeyFacts {
 
 function Verdict({ present, parts }: KeyFacts): JSX.Element | null {
   const has = (wanted: string): boolean => present.some(({ outcome }) => outcome === wanted);
-  const hasRun = (status: string): boolean => parts.some(({ state }) => isRun(state) && state.status === status);
+  const phases = parts.flatMap(({ run }) => run?.phase ?? []);
+  const phase = PHASES_BY_URGENCY.find((one) => phases.includes(one));
   const letters = parts.flatMap((part) => part.letters).length;
   if (has('parked')) return <Badge tone="bad">Parked</Badge>;
+  if (phase === 'held') return <PhaseBadge phase={phase} />;
   if (letters > 0) return <Badge tone="bad">{countText(letters, 'dead letter')}</Badge>;
-  if (hasRun('held')) return <Badge tone="warn">Held</Badge>;
-  if (hasRun('failed')) return <Badge tone="bad">Failed</Badge>;
+  if (phase === 'failed') return <PhaseBadge phase={phase} />;
   if (parts.some(({ labels }) => labels?.problem !== undefined)) return <Badge tone="warn">Needs attention</Badge>;
   if (has('retrying')) return <Badge tone="warn">Retrying</Badge>;
-  if (has('running') || hasRun('running')) return <Badge tone="busy">Running</Badge>;
+  if (phase !== undefined) return <PhaseBadge phase={phase} />;
+  if (has('running')) return <Badge tone="busy">Running</Badge>;
   if (parts.some(({ hasTasks }) => hasTasks)) return <Badge tone="busy">Has tasks</Badge>;
   return parts.length === 0 ? null : <Badge tone="quiet">{has('waiting') ? 'Waiting' : 'Idle'}</Badge>;
 }
@@ -159,12 +173,17 @@ function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCar
     const warning = (title: string, detail: string | undefined) =>
       detail === undefined ? [] : [<Item key={`${pipeline} ${title}`} tone="warn" {...{ pipeline, title, detail }} />];
     return [
-      ...(first?.reason === undefined ? [] : [<Waiting key={pipeline} entry={first} />]),
+      ...(first?.reason === undefined ? [] : [<Waiting key={pipeline} entry={first} isOfRun={run !== null} />]),
       ...warning('New events wait', first === undefined ? holdUp : undefined),
       ...warning('Its tenant has a backlog', ofTenant),
-      ...warning('Problem', run?.status === 'held' ? undefined : labels?.problem),
+      ...warning('Problem', run?.phase === 'held' ? undefined : labels?.problem),
       ...letters.map((letter) => (
-        <Letter key={`${pipeline}/${fieldsOf(letter).id}`} {...{ pipeline, letter }} name={key} />
+        <Letter
+          key={`${pipeline}/${fieldsOf(letter).id}`}
+          {...{ pipeline, letter }}
+          name={key}
+          isOfRun={run !== null}
+        />
       )),
     ];
   });
@@ -196,10 +215,10 @@ function Item({ tone, pipeline, title, detail, children }: ItemProps): JSX.Eleme
   );
 }
 
-function Waiting({ entry }: { readonly entry: TimelineEntry }): JSX.Element {
+function Waiting({ entry, isOfRun }: { readonly entry: TimelineEntry; readonly isOfRun: boolean }): JSX.Element {
   const { pipeline, key, event, outcome, reason, error, dueMs } = entry;
   const release = (by: string) => () => ask('pipelines.release', { pipeline, key, by, everywhere: true });
-  const what = titleOf(entry);
+  const what = isOfRun ? runTitleOf(entry) : titleOf(entry);
   const title = `${what} waits: ${reason}${dueMs === undefined ? '' : `. It starts ${distanceText(dueMs)}`}`;
   return (
     <Item tone={outcome === 'parked' ? 'bad' : 'warn'} pipeline={pipeline} title={title} detail={error}>
@@ -226,7 +245,14 @@ function fieldsOf({ event }: ShownLetter): Partial<Record<string, unknown>> {
   return typeof event === 'object' && event !== null ? { ...event } : {};
 }
 
-function Letter({ name, pipeline, letter }: { name: string; pipeline: string; letter: ShownLetter }): JSX.Element {
+interface LetterProps {
+  readonly name: string;
+  readonly pipeline: string;
+  readonly letter: ShownLetter;
+  readonly isOfRun: boolean;
+}
+
+function Letter({ name, pipeline, letter, isOfRun }: LetterProps): JSX.Element {
   const { id, type } = fieldsOf(letter);
   const { cause, attempts } = letter;
   const one = { pipeline, filter: { key: name, id: String(id) }, limit: 1 };
@@ -235,7 +261,8 @@ function Letter({ name, pipeline, letter }: { name: string; pipeline: string; le
     if (redriven === 0)
       throw new Error('Nothing was redriven: the dead letter is gone, or its event cannot be sent again.');
   };
-  const what = OWN_EVENTS.get(String(type)) ?? String(type);
+  const own = OWN_EVENTS.get(String(type));
+  const what = own !== undefined && isOfRun ? "The run's next turn" : (own ?? String(type));
   const detail = letter.detail ?? cause.message;
   return (
     <Item

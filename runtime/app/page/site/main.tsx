@@ -3,7 +3,6 @@
 import { type JSX, render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Dashboard } from '#runtime/app/page/dashboard.js';
-import { ConfigView } from './config.js';
 import { GroupsView } from './groups.js';
 import { summaryOf } from './health.js';
 import { Icon, type IconName } from './icons.js';
@@ -13,7 +12,6 @@ import { PipelinesView } from './pipelines.js';
 import { LogView, ReplicasView } from './process.js';
 import { useAnswer } from './requests.js';
 import { linkTo, useRoute, type ViewProps } from './route.js';
-import { RunsView } from './runs.js';
 import { SchedulesView } from './schedules.js';
 import { SchemasView } from './schemas.js';
 import { SessionsView } from './sessions.js';
@@ -26,6 +24,10 @@ interface ViewEntry {
   readonly title: string;
   readonly View: (props: ViewProps) => JSX.Element;
 }
+
+const ConfigView = lazy(async () => (await import('./config.js')).ConfigView);
+const KeyView = lazy(async () => (await import('./key.js')).KeyView);
+const RunsView = lazy(async () => (await import('./runs.js')).RunsView);
 
 const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
   Events: [
@@ -92,11 +94,19 @@ function Page(): JSX.Element {
   );
 }
 
-function KeyView(props: ViewProps): JSX.Element {
-  const [module, setModule] = useState<typeof import('./key.js') | 'failed' | null>(null);
-  useEffect(() => void import('./key.js').then(setModule, () => setModule('failed')), []);
-  if (module === 'failed') return <Problem text="This view could not be loaded: reload the page." />;
-  return module === null ? <Loading /> : <module.KeyView {...props} />;
+/** A view that loads when it is opened, so that the first one comes sooner. */
+function lazy(load: () => Promise<ViewEntry['View']>): ViewEntry['View'] {
+  return function Lazy(props) {
+    const [loaded, setLoaded] = useState<Pick<ViewEntry, 'View'> | 'failed' | null>(null);
+    useEffect(() => {
+      load().then(
+        (View) => setLoaded({ View }),
+        () => setLoaded('failed'),
+      );
+    }, []);
+    if (loaded === 'failed') return <Problem text="This view could not be loaded: reload the page." />;
+    return loaded === null ? <Loading /> : <loaded.View {...props} />;
+  };
 }
 
 function NotFound(): JSX.Element {

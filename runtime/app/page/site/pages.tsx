@@ -31,5 +31,12 @@ export function usePages<Item>(name: string, params: Params, { everyMs = 2000 } 
       {button('Next', next === null ? null : [...new Set([...starts, next])])}
     </div>
   );
-  return { items: answer?.entries ?? null, isFirst: starts.length === 0, problem, again, pager };
+  return {
+    items: answer?.entries ?? null,
+    isFirst: starts.length === 0,
+    hasNext: next !== null,
+    problem,
+    again,
+    pager,
+  };
 }

@@ -11,6 +11,7 @@ import { Letters } from './letters.js';
 import { Keys, Parked, ProblemKeys, Unfinished } from './pipeline-lists.js';
 import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
+import { PhaseTiles, useOverviews } from './run-phases.js';
 import { Tenants } from './tenants.js';
 import { Action, countText, durationText, Heading, Problem, rateText } from './widgets.js';
 
@@ -24,6 +25,7 @@ export function PipelineView({
   params,
 }: ViewProps & { readonly dashboard: Dashboard }): JSX.Element {
   const pipeline = dashboard.pipelines.find(({ name }) => name === params.name);
+  const withRuns = useAnswer<readonly string[]>('runs.pipelines', {}, { everyMs: 5000 }).answer;
   if (pipeline === undefined) {
     return (
       <>
@@ -33,13 +35,14 @@ export function PipelineView({
     );
   }
   const { name, state } = pipeline;
+  const hasRuns = withRuns?.includes(name) === true;
   const findings = [...dashboard.findings, ...pipeline.findings];
   const isRunning = state === 'running' && !pipeline.tasks?.isPaused;
   const toggle = () => ask(isRunning ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
   return (
     <>
       <Heading title={name} parent={PARENT} badge={<HealthBadge pipeline={pipeline} />}>
-        {pipeline.hasState && <RunsLink pipeline={name} />}
+        {hasRuns && <a href={linkTo('runs', { pipeline: name })}>Show runs</a>}
         <Action act={toggle}>{isRunning ? 'Pause' : 'Resume'}</Action>
       </Heading>
       <Steps pipeline={pipeline} />
@@ -48,16 +51,17 @@ export function PipelineView({
           <Findings findings={findings} />
         </div>
       )}
-      <Tiles pipeline={pipeline} />
+      {hasRuns && <RunTiles pipeline={name} />}
+      <Tiles pipeline={pipeline} hasRuns={hasRuns} />
       {isReader(pipeline) && <HistoryCharts pipeline={name} />}
       <Tabs pipeline={pipeline} params={params} />
     </>
   );
 }
 
-function RunsLink({ pipeline }: { readonly pipeline: string }): JSX.Element | null {
-  const { answer } = useAnswer<readonly string[]>('runs.pipelines', {}, { everyMs: 5000 });
-  return answer?.includes(pipeline) ? <a href={linkTo('runs', { pipeline })}>Show runs</a> : null;
+function RunTiles({ pipeline }: { readonly pipeline: string }): JSX.Element {
+  const { answer, problem } = useOverviews({ pipeline });
+  return answer?.[0] === undefined ? <Problem text={problem} /> : <PhaseTiles overview={answer[0]} />;
 }
 
 function lettersText({ letters }: PipelineCard): string {
@@ -86,12 +90,12 @@ function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: Pipeline
 
 type Tile = readonly [name: string, value: string, note: string];
 
-function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
+function Tiles({ pipeline, hasRuns }: { readonly pipeline: PipelineCard; readonly hasRuns: boolean }): JSX.Element {
   const { outline, generated, dropped, skipped, expired, cancelled, duplicates, discarded = {} } = pipeline;
   const lost = Object.entries({ dropped, skipped, expired, cancelled, duplicates, ...discarded }).filter(
     ([, count]) => count > 0,
   );
-  const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline) : [];
+  const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline, { hasRuns }) : [];
   if (outline.generator !== null) tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
   if (lost.length > 0) {
     const causes = lost.map(([cause, count]) => `${count.toLocaleString()} ${cause}`).join(', ');
@@ -111,20 +115,23 @@ function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
   );
 }
 
-function handlerTiles(pipeline: PipelineCard): Tile[] {
+/** Beside runs, the words of their phases would have two meanings, because a run can have many steps at once. */
+function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: boolean }): Tile[] {
   const { handled, rate, work, slots, tasks, deadLetters, skipped, callMs, handlerMs, calls } = pipeline;
   const oldest = work.oldestWaitingMs === null ? '' : `oldest ${durationText(work.oldestWaitingMs)}, `;
+  const delayed = `${work.delayed.toLocaleString()} delayed`;
   const retried = pipeline.retried + (tasks?.retried ?? 0);
   const failed = retried + deadLetters + skipped + (tasks?.failed ?? 0);
   return [
     ['Handled', handled.toLocaleString(), `${rateText(rate)} per second`],
-    ['Waiting', work.waiting.toLocaleString(), `${oldest}${work.delayed.toLocaleString()} delayed`],
-    ['Running', work.running.toLocaleString(), `of ${countText(slots, 'slot')}`],
-    ['Failed attempts', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
+    [hasRuns ? 'Backlog' : 'Waiting', work.waiting.toLocaleString(), oldest + (hasRuns ? 'events and steps' : delayed)],
+    [hasRuns ? 'Busy' : 'Running', work.running.toLocaleString(), `of ${countText(slots, 'slot')}`],
+    ['Errors', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
     ['Per call', durationText(callMs), countText(callMs === handlerMs ? calls : (tasks?.calls ?? 0), 'call')],
   ];
 }
 
+const TAB_NAMES: Readonly<Record<string, string>> = { state: 'State and timers', failed: 'Dead letters' };
 /** Unlike the tiles, these have no tasks. */
 const EVENT_TABS = ['running', 'retrying', 'delayed'];
 
@@ -154,7 +161,7 @@ function Tabs({
         {tabs.map(([one, count]) => (
           <li key={one}>
             <a href={linkTo('pipelines', { name, tab: one })} aria-current={one === tab ? 'true' : undefined}>
-              {one === 'state' ? 'State and timers' : one.charAt(0).toUpperCase() + one.slice(1)}
+              {TAB_NAMES[one] ?? one.charAt(0).toUpperCase() + one.slice(1)}
               {pipeline.tasks && EVENT_TABS.includes(one) && ' events'} <span>{count.toLocaleString()}</span>
             </a>
           </li>

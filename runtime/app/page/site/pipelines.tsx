@@ -9,6 +9,8 @@ import { Findings, HealthBadge, isReader, rankOf, summaryOf, workingPipelines } 
 import { Icon } from './icons.js';
 import { PipelineView } from './pipeline.js';
 import { linkTo, type ViewProps } from './route.js';
+import { useOverviews } from './run-phases.js';
+import { HeldRuns, RunsTable } from './run-summary.js';
 import { Badge, Count, countText, durationText, Field, Heading, Loading, rateText, Table } from './widgets.js';
 
 const FINDINGS_MAX = 8;
@@ -19,14 +21,30 @@ export function PipelinesView({ dashboard, refresh, params }: ViewProps): JSX.El
   if (dashboard === null) return <Loading />;
   if (params.name !== undefined)
     return <PipelineView key={params.name} dashboard={dashboard} refresh={refresh} params={params} />;
+  return <AllPipelines dashboard={dashboard} />;
+}
+
+function AllPipelines({ dashboard }: { readonly dashboard: Dashboard }): JSX.Element {
   const { pipelines, topics } = dashboard;
+  const { answer, problem } = useOverviews({});
+  const overviews = answer ?? [];
   const worstFirst = pipelines.toSorted((a, b) => rankOf(a) - rankOf(b) || Number(isReader(b)) - Number(isReader(a)));
+  const handlers = worstFirst.filter(
+    (one) => isReader(one) && !overviews.some(({ pipeline }) => pipeline === one.name),
+  );
   const graphed = new Set(worstFirst.slice(0, GRAPHED_MAX));
   return (
     <>
       <Heading title="Pipelines" />
       <Summary dashboard={dashboard} worstFirst={worstFirst} />
       <Damage damaged={dashboard.damaged} />
+      <HeldRuns overviews={overviews} />
+      <RunsTable overviews={overviews} pipelines={worstFirst} />
+      {problem !== null && (
+        <p class="quiet" title={problem}>
+          The runs could not be counted.
+        </p>
+      )}
       {pipelines.length > 0 && <Graph pipelines={pipelines.filter((one) => graphed.has(one))} dashboard={dashboard} />}
       {pipelines.length > GRAPHED_MAX && (
         <p class="quiet">
@@ -35,7 +53,7 @@ export function PipelinesView({ dashboard, refresh, params }: ViewProps): JSX.El
         </p>
       )}
       {pipelines.some(isReader) && <HistoryCharts pipeline={null} />}
-      {pipelines.some(isReader) && <PipelineTable pipelines={worstFirst.filter(isReader)} />}
+      {handlers.length > 0 && <PipelineTable pipelines={handlers} />}
     </>
   );
 }
@@ -114,7 +132,7 @@ function PipelineTable({ pipelines }: { readonly pipelines: readonly PipelineCar
           'Longest wait',
           'Running',
           'Delayed',
-          'Failed',
+          'Problems',
           'Per call',
         ]}
         numbers={[2, 3, 4, 5, 6, 7, 8, 9]}

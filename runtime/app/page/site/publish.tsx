@@ -49,7 +49,8 @@ function eventOf({ type, key, id, notBefore, format, data }: Draft): object {
   };
 }
 
-function parseData(text: string): unknown {
+/** @throws Error that tells the user what to correct */
+export function parseData(text: string): unknown {
   let data: unknown;
   try {
     data = JSON.parse(text);

@@ -1,82 +1,135 @@
-/** Retry and cancel: for one run, or for all that match a filter. */
+/** Retry and cancel: for one run, for the ticked ones, or for all that match a filter. Each dialog says what will follow. */
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { RunRow } from '#runtime/app/requests/run-row.js';
+import type { ListedRun } from '#runtime/app/requests/listed-runs.js';
 import { ask, type Params, wordsOf } from './api.js';
 import { Action, countText, Dialog, Problem, Repair } from './widgets.js';
 
 const CHANGES_AT_ONCE = 100;
+const NAMES_MAX = 10;
 const ACTIONS = {
-  retry: {
-    verb: 'Retry',
-    past: 'retried',
-    kind: 'main',
-    effect: 'Failed and undone steps run again, and the other results stay.',
-  },
-  cancel: {
-    verb: 'Cancel',
-    past: 'cancelled',
-    kind: 'danger',
-    effect: 'Running steps are stopped, and finished ones are undone. This is final.',
-  },
+  retry: { verb: 'Retry', past: 'retried', kind: 'main', can: 'canRetry' },
+  cancel: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canCancel' },
 } as const;
 type ActionName = keyof typeof ACTIONS;
+
+/** What a dialog needs to know of a run. */
+type Affected = Pick<ListedRun, 'phase' | 'undos' | 'isJob'>;
 
 /** @returns how many runs it has changed */
 async function change(action: ActionName, params: Params): Promise<number> {
   return (await ask<Record<string, number>>(`runs.${action}`, params))[ACTIONS[action].past] ?? 0;
 }
 
-export function RunActions({
-  pipeline,
-  run,
-  onDone,
-}: {
-  pipeline: string;
-  run: RunRow;
-  onDone?: () => void;
-}): JSX.Element {
+interface OneProps {
+  readonly pipeline: string;
+  readonly run: ListedRun;
+  readonly onDone?: () => void;
+}
+
+export function RunActions({ pipeline, run, onDone }: OneProps): JSX.Element {
   const act = (action: ActionName) => async (): Promise<void> => {
     if ((await change(action, { pipeline, keys: [run.key] })) === 0)
       throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued, or is gone.`);
     onDone?.();
   };
+  const subject = (
+    <p>
+      The run of <b>{run.key}</b> is {run.phase}.
+    </p>
+  );
   return (
     <>
       {run.canRetry && (
         <Repair label="Retry" act={act('retry')}>
-          The run of <b>{run.key}</b> continues
-          {run.status === 'held' ? ' where it is held, with the deployed code.' : `. ${ACTIONS.retry.effect}`}
+          {subject}
+          <RetryEffect runs={[run]} />
         </Repair>
       )}
       {run.canCancel && (
         <Repair label="Cancel run" kind="danger" act={act('cancel')}>
-          The run of <b>{run.key}</b> ends. {ACTIONS.cancel.effect}
+          {subject}
+          <CancelEffect runs={[run]} />
         </Repair>
       )}
     </>
   );
 }
 
-interface AllProps {
+function RetryEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
+  const ended = runs.filter(({ phase }) => phase !== 'held');
+  return (
+    <>
+      {ended.length < runs.length && (
+        <p>A held run continues where it is held, with the deployed code. Its finished steps don't run again.</p>
+      )}
+      {ended.some(({ isJob }) => isJob) && <p>A failed job runs again, and gets all its attempts.</p>}
+      {ended.some(({ isJob }) => !isJob) && (
+        <p>A failed run repeats its failed steps and those that were undone. Its other results stay.</p>
+      )}
+    </>
+  );
+}
+
+function CancelEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
+  if (runs.every(({ isJob }) => isJob))
+    return <p>A job that has not begun never does, and a running one is aborted. You cannot retry it afterwards.</p>;
+  const undos = tally(runs.flatMap((run) => run.undos));
+  return (
+    <>
+      <p>No further step starts, and you cannot retry a cancelled run. A step that is running may still finish.</p>
+      <p>{undos.length === 0 ? 'So far, no finished step has an undo.' : 'These finished steps are undone:'}</p>
+      <ul aria-label="Steps to undo">
+        {undos.slice(0, NAMES_MAX).map(([name, count]) => (
+          <li key={name}>
+            <b>{name}</b>
+            {runs.length > 1 && ` in ${countText(count, 'run')}`}
+          </li>
+        ))}
+        {undos.length > NAMES_MAX && <li>and more</li>}
+      </ul>
+    </>
+  );
+}
+
+function tally(names: readonly string[]): readonly (readonly [name: string, count: number])[] {
+  const counts = new Map<string, number>();
+  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
+  return [...counts];
+}
+
+interface ManyProps {
   readonly action: ActionName;
   /** The parameters of the list. */
   readonly filter: Params;
+  /** Null: all that match. */
+  readonly ticked: readonly ListedRun[] | null;
   readonly onDone: () => void;
+  /** Called when the dialog closes after a change. */
+  readonly onClose: () => void;
 }
 
-export function ChangeAll(props: AllProps): JSX.Element {
-  const [isOpen, setOpen] = useState(false);
-  const label = `${ACTIONS[props.action].verb} all that match`;
+export function ChangeMany(props: ManyProps): JSX.Element {
+  const { action, ticked, onDone, onClose } = props;
+  const [dialog, setDialog] = useState<'closed' | 'open' | 'done'>('closed');
+  const label = `${ACTIONS[action].verb} ${ticked === null ? 'all that match' : 'selected'}`;
+  const done = (): void => {
+    setDialog((before) => (before === 'open' ? 'done' : before));
+    onDone();
+  };
+  const close = (): void => {
+    if (dialog === 'done') onClose();
+    setDialog('closed');
+  };
   return (
     <>
-      <button type="button" onClick={() => setOpen(true)}>
+      <button type="button" onClick={() => setDialog('open')}>
         {label}
       </button>
-      {isOpen && (
-        <Dialog title={label} onClose={() => setOpen(false)}>
-          <Confirmation {...props} />
+      {dialog !== 'closed' && (
+        <Dialog title={label} onClose={close}>
+          <Confirmation {...props} onDone={done} />
         </Dialog>
       )}
     </>
@@ -85,34 +138,42 @@ export function ChangeAll(props: AllProps): JSX.Element {
 
 interface Selection {
   readonly keys: readonly string[];
+  readonly runs: readonly Affected[];
   /** Later runs of these keys were not counted. */
   readonly untilMs: number;
 }
 
-async function select(params: Params, signal: AbortSignal): Promise<Selection> {
-  type Page = { entries: string[]; next: string | null; untilMs: number };
-  const keys: string[] = [];
+async function select({ action, filter, ticked }: ManyProps, signal: AbortSignal): Promise<Selection> {
+  if (ticked !== null) {
+    const runs = ticked.filter((run) => run[ACTIONS[action].can]);
+    const untilMs = 1 + Math.max(0, ...runs.map(({ startedAtMs }) => startedAtMs ?? 0));
+    return { keys: runs.map(({ key }) => key), runs, untilMs };
+  }
+  type Page = Pick<Selection, 'runs' | 'untilMs'> & { entries: string[]; next: string | null };
+  const [keys, runs]: [string[], Affected[]] = [[], []];
   for (let rest = {}; ; ) {
-    const { entries, next, untilMs } = await ask<Page>('runs.select', { ...params, ...rest, limit: 1000 }, signal);
-    keys.push(...entries);
-    if (next === null) return { keys, untilMs };
-    rest = { after: next, untilMs };
+    const page = await ask<Page>('runs.select', { ...filter, ...rest, to: action, limit: 500 }, signal);
+    keys.push(...page.entries);
+    runs.push(...page.runs);
+    if (page.next === null) return { keys, runs, untilMs: page.untilMs };
+    rest = { after: page.next, untilMs: page.untilMs };
   }
 }
 
-/** It changes only the runs that it has counted. Closing it stops that. */
-function Confirmation({ action, filter, onDone }: AllProps): JSX.Element {
-  const { verb, past, kind, effect } = ACTIONS[action];
+/** It changes only the runs that it has counted, and that still match the filter. Closing it stops that. */
+function Confirmation(props: ManyProps): JSX.Element {
+  const { action, filter, ticked, onDone } = props;
+  const { verb, past, kind } = ACTIONS[action];
   const [closing] = useState(() => new AbortController());
   const [selection, setSelection] = useState<Selection | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
   const [progress, setProgress] = useState({ sent: 0, changed: 0 });
   useEffect(() => {
-    select({ ...filter, to: action }, closing.signal).then(setSelection, (error) => setProblem(wordsOf(error)));
+    select(props, closing.signal).then(setSelection, (error) => setProblem(wordsOf(error)));
     return () => closing.abort();
   }, []);
   if (selection === null) return problem === null ? <p class="quiet">Counting…</p> : <Problem text={problem} />;
-  const { keys, untilMs } = selection;
+  const { keys, runs, untilMs } = selection;
   const act = async (): Promise<void> => {
     for (let { sent, changed } = progress; sent < keys.length && !closing.signal.aborted; ) {
       const some = keys.slice(sent, sent + CHANGES_AT_ONCE);
@@ -122,11 +183,19 @@ function Confirmation({ action, filter, onDone }: AllProps): JSX.Element {
     }
     onDone();
   };
+  const phases = tally(runs.map(({ phase }) => phase ?? 'open'));
   return (
     <>
       <div class="consequence">
-        {keys.length === 0 ? `No run that matches can be ${past}.` : effect}
-        {action === 'retry' && ' This leaves out runs that ended themselves with a NonRetryableError.'}
+        <p>
+          {keys.length === 0
+            ? `No ${ticked === null ? 'run that matches' : 'selected run'} can be ${past}.`
+            : `This covers ${phases.map(([phase, count]) => countText(count, `${phase} run`)).join(', ')}.`}
+          {action === 'retry' &&
+            ticked === null &&
+            ' It leaves out runs that ended themselves with a NonRetryableError.'}
+        </p>
+        {keys.length > 0 && (action === 'retry' ? <RetryEffect runs={runs} /> : <CancelEffect runs={runs} />)}
       </div>
       {progress.sent > 0 && (
         <p role="status">

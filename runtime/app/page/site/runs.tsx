@@ -1,33 +1,27 @@
-/** The runs of a workflow: counts by status, and a list with what each waits for or why it has failed. */
+/** The runs of a workflow or a job: counts by phase, and a list with where each one is or why it has failed. */
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import type { ListedRun } from '#runtime/app/requests/listed-runs.js';
 import type { RunCounts } from '#runtime/app/requests/run-requests.js';
-import type { RunRow } from '#runtime/app/requests/run-row.js';
+import type { Groups } from '#runtime/app/requests/run-search.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
 import { useAnswer, useSettled } from './requests.js';
 import { go, linkTo, type ViewProps } from './route.js';
-import { ChangeAll, RunActions } from './run-actions.js';
-import { Badge, countText, durationText, Field, Heading, Loading, Problem, Table, type Tone, When } from './widgets.js';
+import { ChangeMany, RunActions } from './run-actions.js';
+import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
+import { countText, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
 
 const PAGE = 50;
 const REPEAT = { everyMs: 2000 };
-const STATUSES: ReadonlyMap<string, readonly [label: string, tone: Tone]> = new Map([
-  ['running', ['Running', 'busy']],
-  ['held', ['Held', 'warn']],
-  ['failed', ['Failed', 'bad']],
-  ['done', ['Done', 'good']],
-  ['cancelled', ['Cancelled', 'quiet']],
-  ['not-started', ['Not started', 'quiet']],
-]);
+const ANY_STEP = 'Any step';
 
-type Filter = {
-  readonly pipeline: string;
-  readonly status: string | undefined;
-  readonly prefix: string;
-  /** In the browser's time zone, or empty. */
+/** The address has it, so that it is still there when you come back from a run. An empty string matches all. */
+type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error', string>> & {
+  readonly phase: string | undefined;
+  /** In the browser's time zone. */
   readonly since: string;
   readonly until: string;
 };
@@ -35,7 +29,16 @@ type Filter = {
 export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
   const { answer: names, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
   if (names === null) return problem === null ? <Loading /> : <Problem text={problem} />;
-  const { pipeline = names[0], status, prefix = '', since = '', until = '' } = params;
+  // `status` is in bookmarks.
+  const {
+    pipeline = names[0],
+    phase = params.status,
+    step = '',
+    error = '',
+    prefix = '',
+    since = '',
+    until = '',
+  } = params;
   const holdUps = (dashboard?.pipelines ?? [])
     .filter(({ name, stall }) => name === pipeline || stall?.cause === 'loading')
     .flatMap(({ name, findings }) => findings.map((one) => ({ ...one, pipeline: name })))
@@ -49,12 +52,12 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
         </div>
       )}
       {pipeline === undefined ? (
-        <p class="card empty">No runs yet. They appear here once a workflow has started.</p>
+        <p class="card empty">No runs yet. They appear here once a workflow or a job has started.</p>
       ) : (
         <Runs
           key={pipeline}
           names={[...new Set([...names, pipeline])]}
-          filter={{ pipeline, status, prefix, since, until }}
+          filter={{ pipeline, phase, step, error, prefix, since, until }}
         />
       )}
     </>
@@ -62,59 +65,53 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
 }
 
 function Runs({ names, filter }: { readonly names: readonly string[]; readonly filter: Filter }): JSX.Element {
-  const { pipeline, status, prefix, since, until } = filter;
-  const [typed, setTyped] = useState(prefix);
-  const settled = useSettled(typed);
-  // The address has the filter, so that it is still there when you come back from a run.
-  useEffect(() => {
-    if (settled !== prefix) location.replace(linkTo('runs', { ...filter, prefix: settled }));
-  }, [settled]);
-  useEffect(() => {
-    if (settled !== prefix) setTyped(prefix);
-  }, [prefix]);
-  const counts = useAnswer<RunCounts>('runs.count', { pipeline, prefix }, REPEAT);
-  const wanted = { pipeline, status, prefix, sinceMs: timeOf(since), untilMs: timeOf(until) };
-  // Only the list in key order has the runs without labels.
-  const list = counts.answer?.unlabeled && !(status || since || until) ? 'runs.list' : 'runs.newest';
-  const { items, isFirst, problem, again, pager } = usePages<RunRow>(list, { ...wanted, limit: PAGE });
-  const setTime = (name: string) => (time: string) => location.replace(linkTo('runs', { ...filter, [name]: time }));
+  const { pipeline, phase, step, error, prefix, since, until } = filter;
+  const overviews = useOverviews({ pipeline, prefix });
+  const [overview] = overviews.answer ?? [];
+  const unlabeled = useAnswer<RunCounts>('runs.count', { pipeline }, REPEAT).answer?.unlabeled ?? 0;
+  const wanted = paramsOf(filter);
+  const isNarrowed = Boolean(step || error || since || until);
+  const isByKey = unlabeled > 0 && !phase && !isNarrowed;
+  const list = usePages<ListedRun>(isByKey ? 'runs.byKey' : 'runs.newest', { ...wanted, limit: PAGE });
+  const ticks = useTicks(list.items ?? [], JSON.stringify(filter));
   const refresh = (): void => {
-    again();
-    counts.again();
+    list.again();
+    overviews.again();
   };
+  const many = { filter: wanted, ticked: ticks.runs, onDone: refresh, onClose: ticks.clear };
   return (
     <div class="runs">
-      <div class="form">
-        <Field
-          label="Pipeline"
-          list={names}
-          value={pipeline}
-          onValue={(name) => go('runs', { ...filter, pipeline: name })}
-        />
-        <Field label="Key starts with" type="search" placeholder="tenant/" value={typed} onValue={setTyped} />
-        <Field label="Started from" type="datetime-local" value={since} onValue={setTime('since')} />
-        <Field label="Started before" type="datetime-local" value={until} onValue={setTime('until')} />
-      </div>
-      <Problem text={counts.problem ?? problem} />
-      {counts.answer !== null && <Counts counts={counts.answer} filter={filter} />}
+      <Filters names={names} filter={filter} steps={overview?.steps ?? []} />
+      <Problem text={overviews.problem ?? list.problem} />
+      {overview !== undefined && <PhaseTiles overview={overview} filter={filter} />}
+      {unlabeled > 0 && (
+        <p class="quiet">
+          Not counted, and listed only under All: {countText(unlabeled, 'run')} from an earlier version. To include them
+          here and in the health, run <code>threadkeeper events runs upgrade {pipeline}</code>.
+        </p>
+      )}
       <div class="actions for-all">
+        {ticks.all}
         <small>
-          {list === 'runs.list' ? 'In key order.' : 'Newest first.'}
-          {(since || until) && ' The counts are for all times.'}
+          {isByKey ? 'In key order.' : 'Newest first.'}
+          {isNarrowed && ' Counts ignore step, error and times.'}
         </small>
-        <ChangeAll action="retry" filter={wanted} onDone={refresh} />
-        <ChangeAll action="cancel" filter={wanted} onDone={refresh} />
+        <ChangeMany action="retry" {...many} />
+        <ChangeMany action="cancel" {...many} />
       </div>
-      {items !== null && (
+      {list.items !== null && (
         <Table
           caption="Runs"
-          heads={['Key', 'Status', 'Details', 'Started', 'Duration', 'Actions']}
+          heads={['Key', 'Phase', 'Details', 'Started', 'Duration', 'Actions']}
           numbers={[4, 5]}
-          keys={items.map(({ key }) => key)}
-          empty={isFirst ? 'No run matches.' : 'No more runs.'}
-          rows={items.map((run) => [
-            <KeyLink key="key" name={run.key} />,
-            <RunStatus key="status" status={run.status} />,
+          keys={list.items.map(({ key }) => key)}
+          empty={emptyText(list)}
+          rows={list.items.map((run) => [
+            <div key="key" class="pick">
+              {ticks.one(run)}
+              <KeyLink name={run.key} />
+            </div>,
+            <PhaseBadge key="phase" phase={run.phase} />,
             <Details key="details" run={run} />,
             run.startedAtMs !== null && <When key="started" ms={run.startedAtMs} />,
             run.startedAtMs !== null && durationText((run.endedAtMs ?? Date.now()) - run.startedAtMs),
@@ -122,9 +119,21 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
           ])}
         />
       )}
-      {pager}
+      {list.pager}
     </div>
   );
+}
+
+function paramsOf({ pipeline, phase, step, error, prefix, since, until }: Filter) {
+  return {
+    pipeline,
+    prefix,
+    [phase === NOT_STARTED ? 'status' : 'phase']: phase,
+    step: step || undefined,
+    error: error || undefined,
+    sinceMs: timeOf(since),
+    untilMs: timeOf(until),
+  };
 }
 
 /** While you type a year, it is first a small number. */
@@ -132,50 +141,90 @@ function timeOf(local: string): number | undefined {
   return Date.parse(local) > 0 ? Date.parse(local) : undefined;
 }
 
-function Counts({ counts: { byStatus, unlabeled }, filter }: { counts: RunCounts; filter: Filter }): JSX.Element {
-  const total = Object.values(byStatus).reduce((sum, count) => sum + count, 0);
-  const tile = (status: string | undefined, label: string, count: number, tone = '') => (
-    <li key={label}>
-      <a
-        class={`card ${tone}`}
-        href={linkTo('runs', { ...filter, status })}
-        aria-current={status === filter.status ? 'true' : undefined}
-      >
-        <small>{label}</small> <b>{count.toLocaleString()}</b>
-      </a>
-    </li>
-  );
-  const shown = [...STATUSES].filter(([status]) => status !== 'not-started' || status in byStatus);
+function emptyText({ isFirst, hasNext }: Readonly<Record<'isFirst' | 'hasNext', boolean>>): string {
+  if (hasNext) return 'None of these runs matches. Press Next to search older ones.';
+  return isFirst ? 'No run matches.' : 'No more runs.';
+}
+
+function Filters({ names, filter, steps }: { names: readonly string[]; filter: Filter; steps: Groups }): JSX.Element {
+  const set = (name: keyof Filter) => (value: string) => location.replace(linkTo('runs', { ...filter, [name]: value }));
+  const known = [...new Set([...steps.map(([step]) => step), filter.step || []].flat())];
   return (
-    <>
-      <ul class="tiles list" aria-label="Runs by status">
-        {tile(undefined, 'All', total)}
-        {shown.map(([status, [label, tone]]) => tile(status, label, byStatus[status] ?? 0, tone))}
-      </ul>
-      {unlabeled > 0 && (
-        <p class="quiet">
-          Not counted, and listed only under All: {countText(unlabeled, 'run')} from an earlier version. To include them
-          here and in the health, run <code>threadkeeper events runs upgrade {filter.pipeline}</code>.
-        </p>
-      )}
-    </>
+    <div class="form">
+      <Field
+        label="Pipeline"
+        list={names}
+        value={filter.pipeline}
+        onValue={(pipeline) => go('runs', { ...filter, pipeline, step: '', error: '' })}
+      />
+      <Field
+        label="At step"
+        list={[ANY_STEP, ...known.map(stepText)]}
+        value={stepText(filter.step) || ANY_STEP}
+        onValue={(text) => set('step')(known.find((step) => stepText(step) === text) ?? '')}
+      />
+      <Search label="Key starts with" placeholder="tenant/" value={filter.prefix} onValue={set('prefix')} />
+      <Search label="Error contains" placeholder="timeout" value={filter.error} onValue={set('error')} />
+      <Field label="Started from" type="datetime-local" value={filter.since} onValue={set('since')} />
+      <Field label="Started before" type="datetime-local" value={filter.until} onValue={set('until')} />
+    </div>
   );
 }
 
-export function RunStatus({ status }: { readonly status: string }): JSX.Element {
-  const [label, tone] = STATUSES.get(status) ?? [status, 'quiet'];
-  return <Badge tone={tone}>{label}</Badge>;
+/** It reports its text once you have stopped typing. */
+function Search({ value, onValue, ...rest }: Parameters<typeof Field>[0]): JSX.Element {
+  const [typed, setTyped] = useState(value);
+  const settled = useSettled(typed);
+  useEffect(() => {
+    if (settled !== value) onValue(settled);
+  }, [settled]);
+  useEffect(() => {
+    if (settled !== value) setTyped(value);
+  }, [value]);
+  return <Field {...rest} type="search" value={typed} onValue={setTyped} />;
 }
 
-function Details({ run: { waitsFor, error, status } }: { readonly run: RunRow }): JSX.Element {
+/** Only runs that you can see count as ticked. `runs` is null until you tick one, and another filter starts again. */
+function useTicks(shown: readonly ListedRun[], filter: string) {
+  const [state, setState] = useState({ filter, ids: [] as readonly string[] });
+  if (state.filter !== filter) setState({ filter, ids: [] });
+  const set = (ids: readonly string[]): void => setState({ filter, ids });
+  // The key's next run is not the one that you have ticked.
+  const idOf = ({ key, startedAtMs }: ListedRun): string => `${startedAtMs} ${key}`;
+  const changeable = shown.filter(({ canRetry, canCancel }) => canRetry || canCancel);
+  const runs = changeable.filter((run) => state.ids.includes(idOf(run)));
+  const isAll = runs.length > 0 && runs.length === changeable.length;
+  const others = (run: ListedRun) => runs.filter((one) => one !== run);
+  const one = (run: ListedRun) => (
+    <input
+      type="checkbox"
+      aria-label={`Select ${run.key}`}
+      disabled={!changeable.includes(run)}
+      checked={runs.includes(run)}
+      onChange={() => set((runs.includes(run) ? others(run) : [...runs, run]).map(idOf))}
+    />
+  );
+  const all = (
+    <label class="check">
+      <input type="checkbox" checked={isAll} onChange={() => set(isAll ? [] : changeable.map(idOf))} />
+      <span>Select this page</span>
+    </label>
+  );
+  return { runs: state.ids.length === 0 ? null : runs, one, all, clear: () => set([]) };
+}
+
+function Details({ run: { steps, error, phase } }: { readonly run: ListedRun }): JSX.Element {
+  const [first, ...others] = steps;
   return (
     <>
-      {waitsFor !== null && (
+      {first !== undefined && !error?.startsWith(first) && (
         <div>
-          <span class="quiet">Waits for</span> {waitsFor.replace(/^waitFor /, 'event ').replace(/^sleep /, 'timer ')}
+          <span class="quiet">{phase === 'suspended' && !first.startsWith('sleep') ? 'Waits for' : 'At'}</span>{' '}
+          {stepText(first)}
+          {others.length > 0 && <span class="quiet"> and more</span>}
         </div>
       )}
-      {error !== null && <div class={status === 'cancelled' ? 'quiet' : 'problem'}>{error}</div>}
+      {error !== null && <div class={phase === 'cancelled' ? 'quiet' : 'problem'}>{error}</div>}
     </>
   );
 }

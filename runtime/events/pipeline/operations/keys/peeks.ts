@@ -158,6 +158,15 @@ export class Peeks {
     return await this.#states.entries(request, show);
   }
 
+  /** The same for these keys. Without a view that reads, it has no responses. */
+  async committed(keys: readonly string[], query: unknown): Promise<readonly unknown[]> {
+    if (this.#states.view?.read === undefined) return [];
+    const known = { stages: await this.#others?.(null), sink: this.#sinkNow };
+    return await this.#states.query((records) =>
+      keys.map((key) => this.#answer(this.#currentKey(records, key, known), query).value),
+    );
+  }
+
   /** For another process: the stages of a key's tasks, or else the tasks that run here. It also finds the key's bar. */
   async ownStages(key: string | null): Promise<readonly KeyStage[]> {
     const sink = this.#sinkNow;

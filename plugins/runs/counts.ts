@@ -1,0 +1,33 @@
+/** What the labels and the status tell of the phases of runs. A handle and the web page both ask here, so they agree. */
+
+import type { RunsRuntime } from './run-queries.ts';
+import type { RunCounts, RunPhase } from './run-state.ts';
+
+/** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
+export const LABELS_OF_PHASE = {
+  waiting: { status: 'running' },
+  delayed: { status: 'running' },
+  running: { status: 'running' },
+  suspended: { status: 'running' },
+  held: { problem: true },
+  done: { status: 'done' },
+  failed: { status: 'failed' },
+  cancelled: { status: 'cancelled' },
+} as const satisfies Record<RunPhase, object>;
+
+/** It reads no runs. */
+export async function countWork(
+  runtime: Pick<RunsRuntime, 'statusOf' | 'countStates'>,
+  pipeline: string,
+  { isJob }: { readonly isJob: boolean | undefined },
+): Promise<RunCounts> {
+  const [{ work, tasks, running: events = 0 }, { held = 0, done = 0, failed = 0, cancelled = 0 }] = await Promise.all([
+    runtime.statusOf(pipeline),
+    runtime.countStates(pipeline, { by: 'status' }),
+  ]);
+  const { waiting = 0, delayed = 0, running = 0, uncountedPartitions } = work ?? {};
+  // A job runs only in its task. `work` also has the events around it, and the work of other processes.
+  const between = isJob ? Math.max(0, Math.min(events, running - (tasks?.running ?? 0))) : 0;
+  const counts = { waiting: waiting + between, delayed, running: running - between, held, done, failed, cancelled };
+  return uncountedPartitions === undefined ? counts : { ...counts, uncountedPartitions };
+}

@@ -1,0 +1,55 @@
+/** Where a run is, in a few words: what the web page lists, filters and groups runs by. */
+
+import { hasEnded, labelOf, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
+
+const NAMES_MAX = 20;
+const ERROR_CHARS_MAX = 300;
+
+/** The response to the query `position`. */
+export interface RunPosition {
+  readonly phase: RunPhase;
+  /** Its open steps, waits and undos, such as `waitFor "approved"`. Held ones come first. */
+  readonly steps: readonly string[];
+  /** The names of the steps that a cancel would undo, in that order. */
+  readonly undos: readonly string[];
+  /** The run's error, or else that of a step that waits for its next attempt. */
+  readonly error?: string | undefined;
+}
+
+export function positionOf(run: WorkflowRun | undefined): RunPosition | undefined {
+  if (run?.phase === undefined) return undefined;
+  const steps = hasEnded(run) ? [] : run.steps;
+  const open = steps.filter(isOpen).sort((a, b) => Number(b.isHeld === true) - Number(a.isHeld === true));
+  const error = run.error ?? open.map((step) => (step.undo ?? step).error).find(Boolean);
+  const toUndo = steps.filter(({ hasUndo, status, undo }) => hasUndo && status === 'done' && undo?.status !== 'done');
+  return {
+    phase: run.phase,
+    steps: firstNames(open.map(placeOf)),
+    undos: firstNames(toUndo.reverse().map(({ name }) => name)),
+    error: error?.slice(0, ERROR_CHARS_MAX),
+  };
+}
+
+/**
+ * An error without what is particular to its run, so that the runs with one cause form one group. That is a guess, and only serves to
+ * find runs. Short numbers stay, because they are often a status code.
+ */
+export function causeOf(error: string, key: string): string {
+  const word = new RegExp(`(?<![\\w-])${key.slice(0, ERROR_CHARS_MAX).replace(/\W/g, '\\$&')}(?![\\w-])`, 'g');
+  return error
+    .replace(word, '…')
+    .replace(/ \(number \d+\)/g, '')
+    .replace(/[\w-]+/g, (found) => (found.replace(/\D/g, '').length > 3 ? '…' : found));
+}
+
+function isOpen({ status, undo }: StepRecord): boolean {
+  return undo === undefined ? status === 'pending' : undo.status !== 'done';
+}
+
+function placeOf({ kind, name, undo }: StepRecord): string {
+  return `${undo === undefined ? '' : 'the undo of '}${labelOf({ kind, name })}`;
+}
+
+function firstNames(names: readonly string[]): string[] {
+  return [...new Set(names)].slice(0, NAMES_MAX);
+}
