@@ -2,6 +2,8 @@
 
 import { hasEnded, labelOf, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
 
+/** Begins the name of an undo in `steps`. */
+export const UNDO_OF = 'the undo of ';
 const NAMES_MAX = 20;
 const ERROR_CHARS_MAX = 300;
 
@@ -47,7 +49,7 @@ function isOpen({ status, undo }: StepRecord): boolean {
 }
 
 function placeOf({ kind, name, undo }: StepRecord): string {
-  return `${undo === undefined ? '' : 'the undo of '}${labelOf({ kind, name })}`;
+  return `${undo === undefined ? '' : UNDO_OF}${labelOf({ kind, name })}`;
 }
 
 function firstNames(names: readonly string[]): string[] {

@@ -158,7 +158,7 @@ t('you cancel only the orders that wait for approval, and spare one that is appr
   await page.getByLabel('At step').selectOption('event "approved"');
   await lists([late, ...others]);
   await click('Cancel all that match');
-  await page.getByRole('list', { name: 'Steps to undo' }).getByText('charge in 7 runs').waitFor();
+  await page.getByRole('list', { name: 'Steps with an undo' }).getByText('charge in 7 runs').waitFor();
   await assertAccessible(page);
   await look('cancel-all');
   await orders().send(late, 'approved');
@@ -185,6 +185,24 @@ t('you cancel the orders that you have ticked', async () => {
   await page.getByRole('button', { name: 'Cancel all that match' }).waitFor();
   await untilCounts({ done: 34, held: 1, suspended: 4, failed: 3, cancelled: 8 });
   assert.equal(shop.refunded.splice(0).sort(), [first, third]);
+});
+
+t('you cancel shipped orders without refunding them', async () => {
+  const [, one = '', ...others] = keysOf('returnable');
+  await open(`key?key=${one}`);
+  await click('Cancel without undo');
+  await page.getByRole('list', { name: 'Steps with an undo' }).getByText('charge').waitFor();
+  await look('without-undo');
+  await page.getByRole('dialog').getByRole('button', { name: 'Cancel without undo' }).click();
+  await page.getByRole('region', { name: 'Timeline' }).getByText('Run cancelled').waitFor();
+  await open('runs?pipeline=orders&phase=suspended');
+  for (const key of others) await page.getByLabel(`Select ${key}`).check();
+  await click('Cancel selected without undo');
+  await click('Cancel 2 runs without undo');
+  await page.getByText('2 of 2 runs cancelled.').waitFor();
+  await click('Close');
+  await untilCounts({ done: 34, held: 1, suspended: 1, failed: 3, cancelled: 11 });
+  assert.equal(shop.refunded, []);
 });
 
 t('you end the sleep that you name, although another is due before it', async () => {
@@ -221,6 +239,21 @@ t('jobs have the same phases, and you can start a delayed one now', async () => 
   await page.getByRole('region', { name: 'Timeline' }).getByText('Run done').waitFor();
   assert.not.match(String(await page.getByRole('main').textContent()), /timer/i);
   await look('job');
+});
+
+t('a cancel by step spares the orders whose approval is stored, whether or not it is handled yet', async () => {
+  const keys = Array.from({ length: 20 }, (_, at) => `close-call-${at}`);
+  const approveAndCancel = async (key: string): Promise<void> => {
+    await orders().send(key, 'approved');
+    const body = JSON.stringify({ pipeline: 'orders', keys: [key], step: 'waitFor "approved"' });
+    const headers = { 'content-type': 'application/json' };
+    assert.is((await fetch(`${served.address}api/runs.cancel`, { method: 'POST', headers, body })).status, 200);
+    await orders().result(key);
+  };
+  await Promise.all(keys.map((key) => orders().start('large', { key })));
+  await eventually(async () => (await orders().counts({ by: 'phase' })).suspended === keys.length);
+  await Promise.all(keys.map(approveAndCancel));
+  assert.equal(shop.refunded, []);
 });
 
 t.run();

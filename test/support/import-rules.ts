@@ -119,7 +119,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
       'plugins/job/record.ts',
     ],
   },
-  ...['listed-runs', 'run-search', 'run-wake'].map((name) => ({
+  ...['listed-runs', 'run-requests', 'run-search', 'run-wake'].map((name) => ({
     ...runtime('app'),
     from: `runtime/app/requests/${name}.ts`,
     areas: [...runtime('app').areas, ...['counts', 'position', 'run-state'].map((one) => `plugins/runs/${one}.ts`)],

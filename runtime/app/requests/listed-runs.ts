@@ -5,18 +5,22 @@ import type { RunPosition } from '../../../plugins/runs/position.ts';
 import type { RunPhase } from '../../../plugins/runs/run-state.ts';
 import { peeksOf } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
-import { type RunRow, rowOf } from './run-row.ts';
+import { canSkipUndo, type RunRow, rowOf } from './run-row.ts';
 
 export type { RunPhase };
 
 export interface ListedRun extends RunRow, Pick<RunPosition, 'steps' | 'undos'> {
   /** Null if the key has only early events, or its handler is no longer a workflow or a job. */
   readonly phase: RunPhase | null;
+  readonly canSkipUndo: boolean;
 }
 
 /** Leaves out the keys that have no run. */
 export async function listedRuns(host: Runtime, pipeline: string, stored: readonly KeyEntry[]): Promise<ListedRun[]> {
-  const rows = stored.flatMap((one) => rowOf(one) ?? []);
+  const rows = stored.flatMap((one) => {
+    const row = rowOf(one);
+    return row === null ? [] : { ...row, canSkipUndo: canSkipUndo(row, one) };
+  });
   const keys = rows.map(({ key }) => key);
   const positions = keys.length === 0 ? [] : await peeksOf(pipeline, host).committed(keys, { type: 'position' });
   return rows.map((row, at) => {

@@ -7,10 +7,11 @@ import { type KeyChange, TIMER_EVENT } from '../../../core/events/state/key-reco
 import { type KeyEntry, PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, list, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import { UNDO_OF } from '../../../plugins/runs/position.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
-import { storedKeyOf } from './listed-runs.ts';
+import { type ListedRun, storedKeyOf } from './listed-runs.ts';
 import { type RunRow, rowOf } from './run-row.ts';
 import { FILTER, hasRuns, matchingRuns } from './run-search.ts';
 
@@ -48,10 +49,11 @@ export const RUN_REQUESTS = {
     },
   ),
   /** Leaves out the keys that have no run to cancel. */
-  'runs.cancel': answered('change', CHANGE, async (params, { host }) => {
-    // The run checks the status again in its turn.
-    const cancel = { afterMs: 0, data: params.status === null ? {} : { status: params.status } };
-    const cancelled = await change(host, params, ({ canCancel }) => canCancel && { timers: { cancel } });
+  'runs.cancel': answered('change', { ...CHANGE, undo: flag(true) }, async ({ undo, ...params }, { host }) => {
+    const cancelled = await change(host, params, (run) => {
+      const data = { ...conditionsOf(run, params), ...(!undo && { undo }) };
+      return (run.canCancel || (!undo && run.canSkipUndo)) && { timers: { cancel: { afterMs: 0, data } } };
+    });
     return { cancelled: cancelled.size };
   }),
   /** Leaves out the keys that have no run to retry. */
@@ -86,7 +88,7 @@ async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEnt
 async function change(
   host: Runtime,
   { pipeline, keys, ...filter }: ValuesOf<typeof CHANGE>,
-  changeOf: (run: RunRow, stored: KeyEntry) => KeyChange | false,
+  changeOf: (run: ListedRun, stored: KeyEntry) => KeyChange | false,
 ): Promise<ReadonlySet<unknown>> {
   if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
   const found = await Promise.all([...new Set(keys)].map((key) => storedKeyOf(host, pipeline, key)));
@@ -100,6 +102,16 @@ async function change(
     return wanted ? [key] : [];
   });
   return new Set((await Promise.all(changed)).flat());
+}
+
+/** What the run checks again in its turn, which comes after the events that are stored for it now. */
+function conditionsOf(run: ListedRun, { status, phase, step }: ValuesOf<typeof FILTER>): object {
+  return {
+    ...((status ?? phase) !== null && { status: run.status }),
+    ...(phase !== null && phase !== 'running' && phase !== 'held' && { keepRunning: true }),
+    // The run checks only its steps, not its undos.
+    ...(step !== null && !step.startsWith(UNDO_OF) && { step }),
+  };
 }
 
 /** The same change as `retryRun` makes. */

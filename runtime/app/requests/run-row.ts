@@ -36,6 +36,11 @@ export function isCancelledWithAll({ canCancel, isJob, status }: RunRow, named: 
   return canCancel && !(isJob && status === 'failed' && named !== status);
 }
 
+/** Whether a cancel without undo would do what a plain one does not: the run is open, and may be in its undo already. */
+export function canSkipUndo({ status, isJob }: RunRow, { state }: KeyEntry): boolean {
+  return !isJob && (status === 'running' || status === 'held') && runTakes(state as Life, 'skipUndo');
+}
+
 export function rowOf({ key, state, labels }: KeyEntry): RunRow | null {
   if (isJobRecord(state)) return rowOfJob(key, state, labels ?? {});
   const head = propertiesOf(state);

@@ -257,7 +257,7 @@ function StepRow({ step, span, endMs, children }: StepProps): JSX.Element {
         </div>
         {child !== undefined && (
           <p>
-            Calls <KeyLink name={child.key} />
+            {kind === 'child' ? 'Child' : 'Calls'} <KeyLink name={child.key} />
             {child.key !== undefined && ' in'} {child.topic}
           </p>
         )}
@@ -288,10 +288,12 @@ export function progressOf({
   isHeld,
   hasLost,
 }: Step): string {
-  if (isHeld) return 'Held until you retry or cancel the run';
   const due = dueAtMs === undefined ? null : distanceText(dueAtMs);
+  if (isHeld && kind === undefined && due !== null) return `Held; it is tried again ${due}`;
+  if (isHeld) return 'Held until you retry or cancel the run';
   if (status === 'pending' && kind === 'waitFor') return `Waits for this event${due ? `; times out ${due}` : ''}`;
   if (status === 'pending' && kind === 'call') return 'Waits for the reply';
+  if (status === 'pending' && kind === 'child') return 'Waits for its child';
   if (status === 'pending' && kind === 'emit') return 'Not emitted yet';
   if (status === 'pending' && kind === 'sleep') return `Sleeps; wakes ${due}`;
   if (status === 'pending') return error !== undefined && due !== null ? `Next attempt ${due}` : 'In progress';

@@ -9,8 +9,9 @@ import { Action, countText, Dialog, Problem, Repair } from './widgets.js';
 const CHANGES_AT_ONCE = 100;
 const NAMES_MAX = 10;
 const ACTIONS = {
-  retry: { verb: 'Retry', past: 'retried', kind: 'main', can: 'canRetry' },
-  cancel: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canCancel' },
+  retry: { verb: 'Retry', past: 'retried', kind: 'main', can: 'canRetry', Effect: RetryEffect },
+  cancel: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canCancel', Effect: CancelEffect },
+  skipUndo: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canSkipUndo', Effect: SkipUndoEffect },
 } as const;
 type ActionName = keyof typeof ACTIONS;
 
@@ -19,16 +20,19 @@ type Affected = Pick<ListedRun, 'phase' | 'undos' | 'isJob'>;
 
 /** @returns how many runs it has changed */
 async function change(action: ActionName, params: Params): Promise<number> {
-  return (await ask<Record<string, number>>(`runs.${action}`, params))[ACTIONS[action].past] ?? 0;
+  const [request, more] = action === 'skipUndo' ? ['cancel', { undo: false }] : [action, {}];
+  return (await ask<Record<string, number>>(`runs.${request}`, { ...params, ...more }))[ACTIONS[action].past] ?? 0;
 }
 
 interface OneProps {
   readonly pipeline: string;
   readonly run: ListedRun;
+  /** A list offers a cancel without undo only if no other cancel is left. */
+  readonly isInList?: boolean;
   readonly onDone?: () => void;
 }
 
-export function RunActions({ pipeline, run, onDone }: OneProps): JSX.Element {
+export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps): JSX.Element {
   const act = (action: ActionName) => async (): Promise<void> => {
     if ((await change(action, { pipeline, keys: [run.key] })) === 0)
       throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued, or is gone.`);
@@ -53,6 +57,12 @@ export function RunActions({ pipeline, run, onDone }: OneProps): JSX.Element {
           <CancelEffect runs={[run]} />
         </Repair>
       )}
+      {run.canSkipUndo && !(isInList && run.canCancel) && (
+        <Repair label="Cancel without undo" kind="danger" act={act('skipUndo')}>
+          {subject}
+          <SkipUndoEffect runs={[run]} />
+        </Repair>
+      )}
     </>
   );
 }
@@ -75,12 +85,33 @@ function RetryEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Elem
 function CancelEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
   if (runs.every(({ isJob }) => isJob))
     return <p>A job that has not begun never does, and a running one is aborted. You cannot retry it afterwards.</p>;
-  const undos = tally(runs.flatMap((run) => run.undos));
   return (
     <>
-      <p>No further step starts, and you cannot retry a cancelled run. A step that is running may still finish.</p>
-      <p>{undos.length === 0 ? 'So far, no finished step has an undo.' : 'These finished steps are undone:'}</p>
-      <ul aria-label="Steps to undo">
+      <p>
+        No further step starts, and you cannot retry a cancelled run. A step that is running may still finish. Children
+        are cancelled too.
+      </p>
+      <Undos runs={runs} title="These finished steps are undone:" />
+    </>
+  );
+}
+
+function SkipUndoEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
+  return (
+    <>
+      <p>No further step or undo starts, also not in children. You cannot retry a cancelled run, or undo it later.</p>
+      <Undos runs={runs} title="These finished steps stay as they are, so you have to clean up after them:" />
+    </>
+  );
+}
+
+function Undos({ runs, title }: { readonly runs: readonly Affected[]; readonly title: string }): JSX.Element {
+  const undos = tally(runs.flatMap((run) => run.undos));
+  if (undos.length === 0) return <p>So far, no finished step has an undo.</p>;
+  return (
+    <>
+      <p>{title}</p>
+      <ul aria-label="Steps with an undo">
         {undos.slice(0, NAMES_MAX).map(([name, count]) => (
           <li key={name}>
             <b>{name}</b>
@@ -103,7 +134,7 @@ interface ManyProps {
   readonly action: ActionName;
   /** The parameters of the list. */
   readonly filter: Params;
-  /** Null: all that match. */
+  /** Null: all that match. A cancel without undo is only for ticked runs. */
   readonly ticked: readonly ListedRun[] | null;
   readonly onDone: () => void;
   /** Called when the dialog closes after a change. */
@@ -113,7 +144,7 @@ interface ManyProps {
 export function ChangeMany(props: ManyProps): JSX.Element {
   const { action, ticked, onDone, onClose } = props;
   const [dialog, setDialog] = useState<'closed' | 'open' | 'done'>('closed');
-  const label = `${ACTIONS[action].verb} ${ticked === null ? 'all that match' : 'selected'}`;
+  const label = `${ACTIONS[action].verb} ${ticked === null ? 'all that match' : 'selected'}${suffixOf(action)}`;
   const done = (): void => {
     setDialog((before) => (before === 'open' ? 'done' : before));
     onDone();
@@ -134,6 +165,10 @@ export function ChangeMany(props: ManyProps): JSX.Element {
       )}
     </>
   );
+}
+
+function suffixOf(action: ActionName): string {
+  return action === 'skipUndo' ? ' without undo' : '';
 }
 
 interface Selection {
@@ -163,7 +198,7 @@ async function select({ action, filter, ticked }: ManyProps, signal: AbortSignal
 /** It changes only the runs that it has counted, and that still match the filter. Closing it stops that. */
 function Confirmation(props: ManyProps): JSX.Element {
   const { action, filter, ticked, onDone } = props;
-  const { verb, past, kind } = ACTIONS[action];
+  const { verb, past, kind, Effect } = ACTIONS[action];
   const [closing] = useState(() => new AbortController());
   const [selection, setSelection] = useState<Selection | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
@@ -195,7 +230,10 @@ function Confirmation(props: ManyProps): JSX.Element {
             ticked === null &&
             ' It leaves out runs that ended themselves with a NonRetryableError.'}
         </p>
-        {keys.length > 0 && (action === 'retry' ? <RetryEffect runs={runs} /> : <CancelEffect runs={runs} />)}
+        {keys.length > 0 && <Effect runs={runs} />}
+        {keys.length > 0 && action !== 'retry' && (filter.phase ?? filter.step) !== undefined && (
+          <p>A run that moves on before its cancel arrives is spared.</p>
+        )}
       </div>
       {progress.sent > 0 && (
         <p role="status">
@@ -205,7 +243,7 @@ function Confirmation(props: ManyProps): JSX.Element {
       )}
       {progress.sent < keys.length && (
         <Action kind={kind} act={act}>
-          {verb} {countText(keys.length - progress.sent, 'run')}
+          {verb} {countText(keys.length - progress.sent, 'run') + suffixOf(action)}
         </Action>
       )}
     </>

@@ -78,6 +78,7 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
     list.again();
     overviews.again();
   };
+  const hasUndos = !list.items?.some(({ isJob }) => isJob);
   const many = { filter: wanted, ticked: ticks.runs, onDone: refresh, onClose: ticks.clear };
   return (
     <div class="runs">
@@ -98,6 +99,7 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
         </small>
         <ChangeMany action="retry" {...many} />
         <ChangeMany action="cancel" {...many} />
+        {ticks.runs !== null && hasUndos && <ChangeMany action="skipUndo" {...many} />}
       </div>
       {list.items !== null && (
         <Table
@@ -115,7 +117,7 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
             <Details key="details" run={run} />,
             run.startedAtMs !== null && <When key="started" ms={run.startedAtMs} />,
             run.startedAtMs !== null && durationText((run.endedAtMs ?? Date.now()) - run.startedAtMs),
-            <RunActions key="actions" pipeline={pipeline} run={run} onDone={refresh} />,
+            <RunActions key="actions" pipeline={pipeline} run={run} isInList onDone={refresh} />,
           ])}
         />
       )}
@@ -191,7 +193,7 @@ function useTicks(shown: readonly ListedRun[], filter: string) {
   const set = (ids: readonly string[]): void => setState({ filter, ids });
   // The key's next run is not the one that you have ticked.
   const idOf = ({ key, startedAtMs }: ListedRun): string => `${startedAtMs} ${key}`;
-  const changeable = shown.filter(({ canRetry, canCancel }) => canRetry || canCancel);
+  const changeable = shown.filter((run) => run.canRetry || run.canCancel || run.canSkipUndo);
   const runs = changeable.filter((run) => state.ids.includes(idOf(run)));
   const isAll = runs.length > 0 && runs.length === changeable.length;
   const others = (run: ListedRun) => runs.filter((one) => one !== run);
