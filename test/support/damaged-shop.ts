@@ -3,6 +3,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/index.ts';
+import { LINKS_PREFIX } from '../../runtime/app/backup/folder.ts';
 import type { Configuration, Runtime } from '../../runtime/app/index.ts';
 import { eventually } from './eventually.ts';
 import { start } from './start-runtime.ts';
@@ -62,6 +63,8 @@ export class Shop {
       for (const one of value) await this.set(key, one);
     }
     assert.is((await this.ask('backup', this.at('nightly'))).exitCode, 0);
+    // The process removes the backup's links after the command has ended, and the copies below must not race with that.
+    await eventually(() => !hasBackupLinks(this.root));
     // A quorum is enough for a write; here each replica is to have the state's topic.
     const hasTopic = (id: number): boolean =>
       readFileSync(this.at(this.historyFile(`${layout.hasLogDir ? 'logs' : 'data'}/${id}`, 'log.'))).includes(
@@ -139,4 +142,10 @@ export class Shop {
     rmSync(this.at(to), { recursive: true, force: true });
     cpSync(this.at(from), this.at(to), { recursive: true });
   }
+}
+
+/** It does not enter such a folder, which may vanish meanwhile. */
+function hasBackupLinks(folder: string): boolean {
+  const folders = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+  return folders.some(({ name }) => name.startsWith(LINKS_PREFIX) || hasBackupLinks(join(folder, name)));
 }
