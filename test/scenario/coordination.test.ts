@@ -202,7 +202,7 @@ t('a guest that stops while no process owns the data leaves its session for the 
 });
 
 t(
-  'a stop aborts the work of a lock, serves its calls, keeps the lock until it ends, and rejects who waits',
+  'a stop aborts the work of a lock, serves its calls, keeps the lock until it ends, and rejects waiting calls',
   async () => {
     const dataDir = newDataDir();
     const [owner, guest] = [await joined(dataDir), await joined(dataDir)];
