@@ -8,10 +8,8 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { runExample } from '../support/doc-examples/run-example.ts';
-import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
-import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
@@ -24,6 +22,16 @@ t.after(() => servers?.close());
 // The code of frameworks.md runs in its frameworks: see test/platforms.
 const manual = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md') && name !== 'frameworks.md');
 const pages = ['README.md', ...manual.map((name) => `docs/${name}`)].map((path) => ({ path, page: readPage(path) }));
+
+/** The pages whose reader saves files. */
+const PROJECTS = [
+  'README.md',
+  'docs/apps.md',
+  'docs/configuration.md',
+  'docs/getting-started.md',
+  'docs/testing.md',
+  'docs/threads.md',
+];
 
 interface Block {
   readonly code: string;
@@ -38,10 +46,8 @@ function blocksOf({ text }: Page, language: RegExp): readonly Block[] {
 
 for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
-  // Modules, tests and programs with an rc file are files of a project: see below, and install/shop.test.ts.
-  const saved = ['README.md', 'docs/getting-started.md', 'docs/threads.md'].includes(path)
-    ? [...page.files.values()]
-    : [];
+  // Modules, tests and programs with an rc file are files of a project: see below, first-pages.test.ts and install/shop.test.ts.
+  const saved = PROJECTS.includes(path) ? [...page.files.values()] : [];
   const own = programs.filter(
     ({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code),
   );
@@ -81,19 +87,6 @@ for (const { path, page } of pages) {
     });
   }
 }
-
-t('README.md: its handler, job and workflow print what its comments say', async () => {
-  const project = makePageProject(readPage('README.md'));
-  const program = new ThreadkeeperProcess([], { cwd: project.path, main: 'main.mjs' });
-  try {
-    const lines = () => program.stdout.split('\n').slice(0, -1).sort();
-    await eventually(() => lines().length >= 3 || program.stderr.includes('Error'));
-    assert.equal(lines(), ['ada left tea and cups', 'mailed bob', 'shipped a parcel of cake'], program.stderr);
-  } finally {
-    await program.kill9();
-    project.remove();
-  }
-});
 
 t('docs/threads.md: its program prints the hash', async () => {
   const project = makePageProject(readPage('docs/threads.md'));
