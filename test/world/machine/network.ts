@@ -185,21 +185,28 @@ export class Network {
     const own = this.addressOf(thread.computer);
     const address = path !== undefined || LOOPBACK.includes(host) ? own : host;
     const route = { from: thread.computer, port: path === undefined ? Number(given) : 0 };
+    const refuse = (code: string): void =>
+      void thread.later(0, () => client.destroy(systemError('connect', code, path ?? `${host}:${route.port}`)));
     this.#carry(route, () => {
       if (!thread.isAlive || client.destroyed) return;
       const listener = this.#listeners.get(`${address} ${path ?? route.port}`);
       if (path !== undefined && !thread.load<typeof fs>('node:fs').existsSync(path)) {
-        client.destroy(systemError('connect', 'ENOENT', path));
+        refuse('ENOENT');
       } else if (!listener?.thread.isAlive || this.#has('refused', route)) {
-        client.destroy(systemError('connect', 'ECONNREFUSED', path ?? `${host}:${route.port}`));
+        refuse('ECONNREFUSED');
       } else {
         const server = new Socket(listener.thread);
         const near = path === undefined ? { address: own, port: ++this.#lastPort } : undefined;
         const far = near && { address, port: route.port };
         server.open(this.#wire(route, server, client), far, near);
-        client.open(this.#wire(route, client, server), near, far);
-        listener.accept(server);
-        if (!client.destroyed) client.emit('connect');
+        const send = this.#wire(route, client, server);
+        // The kernel connects also for a frozen process, which notices it later.
+        listener.thread.later(0, () => listener.accept(server));
+        thread.later(0, () => {
+          if (client.destroyed) return send('end');
+          client.open(send, near, far);
+          client.emit('connect');
+        });
       }
     });
     return client;
@@ -208,17 +215,20 @@ export class Network {
   /** One direction of a connection. @returns how to send */
   #wire(route: Route, from: Socket, to: Socket): (packet: Packet) => void {
     const packets: Packet[] = [];
-    const reset = (socket: Socket): void => {
-      if (socket.thread.isAlive && !socket.destroyed) socket.receive('reset');
-    };
+    let isBroken = false;
+    const hand = (socket: Socket, arrived: readonly Packet[]): void =>
+      void socket.thread.later(0, () => {
+        for (const packet of arrived) if (!socket.destroyed) socket.receive(packet);
+      });
     const deliver = (): void => {
+      const arrived = packets.splice(0);
       const isResponse = from.localPort === route.port;
       const isLost = isResponse && this.#has('lossy', route) && this.#clock.chance.chance(LOSS_CHANCE);
-      if (isLost || this.#has('refused', route)) for (const socket of [from, to]) reset(socket);
-      for (const packet of packets.splice(0)) {
-        if (to.thread.isAlive && !to.destroyed) to.receive(packet);
-        else if (to.destroyed && packet instanceof Buffer) this.#carry(route, () => reset(from));
-      }
+      if (isBroken) return;
+      isBroken = isLost || this.#has('refused', route);
+      if (isBroken) for (const socket of [from, to]) hand(socket, ['reset']);
+      else if (!to.destroyed) hand(to, arrived);
+      else if (arrived.some(Buffer.isBuffer)) this.#carry(route, () => hand(from, ['reset']));
     };
     const send = (packet: Packet): void => {
       if (packets.push(packet) === 1) this.#carry(route, deliver);
