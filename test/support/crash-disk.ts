@@ -15,45 +15,64 @@ export interface Chance {
   chance(probability: number): boolean;
 }
 
-interface Change {
+export interface Change {
   readonly position: number;
   /** Null: the file was cut at `position`. */
   readonly bytes: Buffer | null;
 }
 
-/** A file as it is on the platter, and what has not got there yet. */
-class Inode {
-  durable: Buffer = Buffer.alloc(0);
-  pending: Change[] = [];
+/** The content of a file. */
+export class Bytes {
+  size = 0;
+  /** Zeros from `size` on. */
+  #room = Buffer.alloc(0);
 
-  sync(): void {
-    for (const change of this.pending) this.#apply(change);
-    this.pending = [];
+  get view(): Buffer {
+    return this.#room.subarray(0, this.size);
+  }
+
+  apply({ position, bytes }: Change): void {
+    const size = bytes === null ? position : Math.max(this.size, position + bytes.length);
+    if (size > this.#room.length) this.#room = Buffer.concat([this.view], Math.max(size, 2 * this.size));
+    if (size < this.size) this.#room.fill(0, size, this.size);
+    bytes?.copy(this.#room, position);
+    this.size = size;
+  }
+}
+
+/** A file as it is on the platter, and what has not got there yet. */
+export class Inode {
+  readonly durable = new Bytes();
+  #pending: Change[] = [];
+
+  change(change: Change): void {
+    this.#pending.push(change);
+  }
+
+  /** What is written while a sync is under way is not part of it. @returns a function that ends the sync */
+  beginSync(): () => void {
+    const last = this.#pending.at(-1);
+    return () => {
+      const count = last === undefined ? 0 : this.#pending.indexOf(last) + 1;
+      for (const change of this.#pending.splice(0, count)) this.durable.apply(change);
+    };
   }
 
   crash(prng: Chance): void {
-    for (const { position, bytes } of this.pending) {
+    for (const { position, bytes } of this.#pending) {
       if (bytes === null) {
-        if (prng.chance(0.5)) this.#apply({ position, bytes });
+        if (prng.chance(0.5)) this.durable.apply({ position, bytes });
         continue;
       }
       const fate = prng.below(3);
       for (let at = 0; at < bytes.length; ) {
         const end = Math.min(bytes.length, at + SECTOR - ((position + at) % SECTOR));
         const isKept = fate === 0 || (fate === 1 && prng.chance(0.5));
-        if (isKept) this.#apply({ position: position + at, bytes: bytes.subarray(at, end) });
+        if (isKept) this.durable.apply({ position: position + at, bytes: bytes.subarray(at, end) });
         at = end;
       }
     }
-    this.pending = [];
-  }
-
-  #apply({ position, bytes }: Change): void {
-    const size = bytes === null ? position : Math.max(this.durable.length, position + bytes.length);
-    const next = Buffer.alloc(size);
-    this.durable.copy(next);
-    bytes?.copy(next, position);
-    this.durable = next;
+    this.#pending = [];
   }
 }
 
@@ -90,7 +109,7 @@ export class CrashDisk {
     this.#cache = memoryFileSystem();
     for (const [path, inode] of this.#names) {
       const fd = this.#cache.open(path, 'create');
-      this.#cache.write(fd, inode.durable, 0, inode.durable.length, 0);
+      this.#cache.write(fd, inode.durable.view, 0, inode.durable.size, 0);
       this.#cache.close(fd);
     }
     this.#isDown = false;
@@ -148,28 +167,21 @@ export class CrashDisk {
       write: (fd, source, offset, length, position) => {
         step();
         const bytes = Buffer.from(source.subarray(offset, offset + length));
-        inodeOf(fd).pending.push({ position, bytes });
+        inodeOf(fd).change({ position, bytes });
         return cache.write(fd, source, offset, length, position);
       },
       truncate: (fd, size) => {
         step();
-        inodeOf(fd).pending.push({ position: size, bytes: null });
+        inodeOf(fd).change({ position: size, bytes: null });
         cache.truncate(fd, size);
       },
       datasync: (fd, callback) => {
         step();
-        const inode = inodeOf(fd);
-        // What is written while the sync is under way is not part of it.
-        const covered = inode.pending.length;
-        later(callback, () => {
-          const rest = inode.pending.splice(covered);
-          inode.sync();
-          inode.pending = rest;
-        });
+        later(callback, inodeOf(fd).beginSync());
       },
       datasyncSync: (fd) => {
         step();
-        inodeOf(fd).sync();
+        inodeOf(fd).beginSync()();
       },
       syncDirectory: (_path, callback) => {
         step();

@@ -8,6 +8,7 @@
 import type { App } from '../../runtime/app/index.ts';
 import type { Prng } from '../simulation/prng.ts';
 import type { Clock, Computer, Thread } from './machine/contracts.ts';
+import type { Network } from './machine/network.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
 export type Args = { readonly [name: string]: Json };
@@ -71,6 +72,7 @@ export function stepKind<Own extends Args>(kind: StepKind<Own>): StepKind {
 /** The package's entry points. Each process has its own instance of every module, so import only types from the product. */
 export interface Library {
   readonly threadkeeper: typeof import('../../runtime/app/index.ts');
+  readonly plugin: typeof import('../../core/hooks/index.ts');
   readonly workflow: typeof import('../../plugins/workflow/index.ts');
 }
 
@@ -160,6 +162,7 @@ export interface Auditor {
 export interface World {
   readonly mix: Mix;
   readonly clock: Clock;
+  readonly network: Network;
   readonly site: Site;
   readonly auditor: Auditor;
   /** A new machine with an empty disk. Its name is its host name. */

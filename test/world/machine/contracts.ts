@@ -16,7 +16,12 @@ export interface Clock {
 export interface Disk {
   /** Writes beyond it fail with ENOSPC. */
   capacityBytes: number;
+  /** What other programs have stored. */
+  othersBytes: number;
   readonly usedBytes: number;
+  readonly freeBytes: number;
+  /** Called before each change and sync. It may end the process or cut the power. */
+  beforeStep: (() => void) | null;
   /** How many bytes were written so far, to files whose path matches. */
   writtenBytes(paths: RegExp): number;
   /** The paths of the files that have this text. */
@@ -54,4 +59,8 @@ export interface Thread {
   onEnd(listener: (how: 'exit' | 'power') => void): () => void;
   /** Ends it at once. A main thread takes its workers with it. */
   kill(): void;
+  /** The threads that it has started, and that still run. */
+  readonly workers: readonly Thread[];
+  /** Suspends it and its workers. Their timers and messages come late. */
+  freeze(ms: number): void;
 }

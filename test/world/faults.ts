@@ -1,0 +1,111 @@
+/** What goes wrong with processes and their computers. */
+
+import type { Prng } from '../simulation/prng.ts';
+import { type Service, type StepKinds, stepKind, type World } from './contracts.ts';
+import type { Computer } from './machine/contracts.ts';
+
+const MIB = 2 ** 20;
+/** How long a crash waits for its step on the disk. */
+const AMBUSH_MS = 2000;
+
+const pickCrash = (chance: Prng) => ({
+  service: chance.below(2),
+  atStep: chance.pick([0, 1, chance.between(1, 8), chance.between(1, 60)]),
+  downMs: chance.pick([10, 500, chance.skewed(1000, 40_000)]),
+});
+
+function serviceOf({ site: { services } }: World, index: number): Service {
+  return services[index % services.length] as Service;
+}
+
+/** Calls `crash` right before the disk's step of this number, which may be in the middle of a task. */
+function ambush({ clock }: World, { disk }: Computer, step: number, crash: () => Promise<void>): Promise<void> {
+  return new Promise((resolve) => {
+    if (step === 0 || disk.beforeStep !== null) return resolve(crash());
+    const strike = (): void => {
+      cancel();
+      disk.beforeStep = null;
+      resolve(crash());
+    };
+    const cancel = clock.later(AMBUSH_MS, strike);
+    let steps = 0;
+    disk.beforeStep = () => ++steps === step && strike();
+  });
+}
+
+export const FAULTS: StepKinds = {
+  kill: stepKind({
+    type: 'fault',
+    weight: 2,
+    pick: pickCrash,
+    play({ service, atStep, downMs }, world) {
+      const own = serviceOf(world, service);
+      return ambush(world, own.computer, atStep, () => own.restart('kill', () => world.clock.sleep(downMs)));
+    },
+  }),
+  'power-cut': stepKind({
+    type: 'fault',
+    weight: 2,
+    pick: pickCrash,
+    play({ service, atStep, downMs }, world) {
+      const { computer } = serviceOf(world, service);
+      return ambush(world, computer, atStep, async () => {
+        computer.cutPower();
+        const there = world.site.services.filter((one) => one.computer === computer);
+        await Promise.all(there.map((one) => one.restart('kill', () => world.clock.sleep(downMs))));
+      });
+    },
+  }),
+  /** The main thread loses the responses to its writes and commits, which may have been applied. */
+  'replica-crash': stepKind({
+    type: 'fault',
+    pick: pickCrash,
+    play({ service, atStep, downMs }, world) {
+      const own = serviceOf(world, service);
+      return ambush(world, own.computer, atStep, async () => {
+        const workers = own.running?.host.thread.workers ?? [];
+        workers[downMs % workers.length]?.kill();
+        await world.clock.sleep(1000);
+      });
+    },
+  }),
+  /** Another program takes the space. The levels of a disk lie below some 20 MiB. */
+  'full-disk': stepKind({
+    type: 'fault',
+    pick: (chance) => ({
+      service: chance.below(2),
+      leftBytes: chance.pick([0, chance.below(64 << 10), chance.below(4 * MIB), chance.below(20 * MIB)]),
+      ms: chance.skewed(200, 40_000),
+    }),
+    async play({ service, leftBytes, ms }, world) {
+      const { disk } = serviceOf(world, service).computer;
+      const taken = Math.max(0, disk.freeBytes - leftBytes);
+      disk.othersBytes += taken;
+      await world.clock.sleep(ms);
+      disk.othersBytes -= taken;
+    },
+  }),
+  /** As with a suspended machine, or a long collection of garbage. */
+  freeze: stepKind({
+    type: 'fault',
+    weight: 0.5,
+    pick: (chance) => ({ service: chance.below(2), ms: chance.pick([300, 3000, chance.between(5000, 60_000)]) }),
+    async play({ service, ms }, world) {
+      serviceOf(world, service).running?.host.thread.freeze(ms);
+      await world.clock.sleep(ms);
+    },
+  }),
+  'clock-jump': stepKind({
+    type: 'fault',
+    weight: 0.5,
+    pick: (chance) => ({
+      service: chance.below(2),
+      byMs: chance.chance(0.5) ? -chance.skewed(100, 60_000) : chance.skewed(100, 3_600_000),
+    }),
+    async play({ service, byMs }, world) {
+      serviceOf(world, service).computer.aheadMs += byMs;
+      world.auditor.hear({ type: 'clock', byMs });
+      await world.clock.sleep(1000);
+    },
+  }),
+};
