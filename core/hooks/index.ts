@@ -132,7 +132,7 @@ export {
 } from './define.ts';
 export type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 export type { HandlerDefaults } from './handler-defaults.ts';
-export type { Entries, KeyAccess, TaskAccess, TaskStage } from './key-access.ts';
+export type { Entries, KeyAccess, TaskAccess, TaskPause, TaskStage } from './key-access.ts';
 export {
   DEFAULT_AHEAD_MS,
   discardLate,

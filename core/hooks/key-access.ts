@@ -39,6 +39,12 @@ export interface TaskAccess {
   stageOf(name: string): Promise<TaskStage>;
 }
 
+/** Each call of a handler with tasks gets this too. */
+export interface TaskPause {
+  /** Whether `pause` with `only: 'tasks'` keeps the pipeline's tasks from starting. */
+  areTasksPaused(): Promise<boolean>;
+}
+
 /** An event without a key never reaches a handler that declares tasks, entries or labels. */
 export type KnownKey<IsDeclared> = [IsDeclared] extends [true] ? { readonly key: string } : unknown;
 

@@ -9,6 +9,7 @@ import {
   type Task,
   type TaskAccess,
   type TaskContext,
+  type TaskPause,
   type Timer,
   type TypedResult,
   traceOf,
@@ -40,7 +41,7 @@ const ABORT_WAIT_MS = 5000;
 const CHANGES_MAX = 1000;
 const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null, expire: null } };
 
-type Call = Handling & KeyAccess & Partial<TaskAccess> & { readonly isUncertain?: boolean };
+type Call = Handling & KeyAccess & Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
 type Result = TypedResult | Promise<TypedResult>;
 
 export class JobHandler {
@@ -71,11 +72,16 @@ export class JobHandler {
     if (event.type === COMMANDS.result) return this.#onAsk(call);
     const command = commandOf(call);
     if (command === null) return this.#onOtherEvent(event, call);
-    if (isOwned(event)) return this.#apply(call, command, (turn) => awaitEnd(turn, event, call.replyLater()));
+    if (isOwned(event)) return this.#onParent(call, command);
     return this.#apply(call, command, ({ replies, hasActed = false }) => {
       if (isCommand(event)) replies.push({ to: call.replyLater(), reply: hasActed });
       else if (!hasActed) this.#ignore(event, call);
     });
+  }
+
+  async #onParent(call: Call, cancel: Input): Promise<TypedResult> {
+    const isPaused = await call.areTasksPaused?.();
+    return await this.#apply(call, cancel, (turn) => awaitEnd(turn, call.event, call.replyLater(), { isPaused }));
   }
 
   #onStart(event: CloudEvent, call: Call): Result {

@@ -2,6 +2,7 @@
 
 import type { CloudEvent, Delivery } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
+import { isOwned } from './owner.ts';
 import type { ErrorRecord, WorkflowRun } from './run-state.ts';
 
 /** The types of the events that `runsOf` sends. */
@@ -49,8 +50,10 @@ export function isCommand({ type }: CloudEvent): boolean {
  * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
  * A process that knows the pipeline's former name adds that. With a worker of an earlier release, and from a handle of one, a request
  * follows the cancel. It has the name in `unless`, so it acts only if the worker does not know the name, as during a rename.
+ * A parent's cancel is for all of them, as its start was.
  */
 export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
+  if (isOwned(event)) return true;
   const { to, unless } = propertiesOf(event.data);
   const isOurs = (address: unknown): boolean => {
     const { pipeline, formerly = pipeline } = propertiesOf(address);

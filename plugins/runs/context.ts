@@ -41,6 +41,9 @@ export interface StepRetry {
   readonly timeoutMs?: number | undefined;
   /** After the last attempt, the run is held until you retry it. With `throw`, `run` gets a `StepError`, for a fallback. */
   readonly onExhausted?: 'hold' | 'throw' | undefined;
-  /** A step that holds its run is tried again at this interval, until it succeeds. Not for undos and jobs. Default: never. */
+  /**
+   * A step or an undo that holds its run is tried again at this interval, until it succeeds. In a workflow's `retry`, it also covers
+   * the handlers and jobs that the run waits for. A job's own definition refuses it. Default: never.
+   */
   readonly thenEveryMs?: number | undefined;
 }

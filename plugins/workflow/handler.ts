@@ -7,6 +7,7 @@
 
 import {
   type CloudEvent,
+  type EmittedEvent,
   type FailedCall,
   type HandlerContext,
   type Handling,
@@ -15,6 +16,7 @@ import {
   type Task,
   type TaskContext,
   type TaskOutcome,
+  type TaskPause,
   type Timer,
   type TypedResult,
   traceOf,
@@ -37,11 +39,11 @@ import { obeyParent, tellParent } from './life/parent.ts';
 import { askForResult, giveResults } from './life/results.ts';
 import { beginNext, keepsEventForNext, recordStart } from './life/starts.ts';
 import { Turn } from './life/turn.ts';
-import { endUndo, findUndo } from './life/undo.ts';
+import { awaitNextUndoAttempt, endUndo, findUndo, tryHeldUndo } from './life/undo.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
 import { type CachedRun, RunCache } from './replay/cache.ts';
 import type { Workflow } from './replay/replay.ts';
-import { hearChild } from './steps/child.ts';
+import { cancelOfOrphan, hearChild } from './steps/child.ts';
 import { endCall } from './steps/send.ts';
 import { endStep, Step } from './steps/step.ts';
 import { brokenInvariants } from './stored/invariants.ts';
@@ -56,7 +58,7 @@ const OUT_OF_DATE =
 const TEST_REPLAY_STEPS_MAX = 200;
 const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null } } as const;
 
-type Call = Handling & KeyAccess;
+type Call = Handling & KeyAccess & Partial<TaskPause>;
 
 export class WorkflowHandler {
   readonly #workflow: Workflow;
@@ -142,6 +144,7 @@ export class WorkflowHandler {
       turn.timer = timer;
       if (command !== null) obey(turn, command);
       else if (rules.stopsByLetter) passTimer(turn.cached);
+      else if (head.stuck?.undo && !head.stuck.lookAfterMs) await tryHeldUndo(turn);
       else lookForNewerCode(turn);
       if (head.status === 'not-started') expireEarlyEvents(turn);
       else if (head.status === 'running') await turn.proceed();
@@ -193,7 +196,7 @@ export class WorkflowHandler {
   }
 
   async onTask(outcome: TaskOutcome<unknown, TaskData>, call: Call): Promise<TypedResult> {
-    if (stateIn(call)?.status !== 'running') return {};
+    if (stateIn(call)?.status !== 'running') return { events: orphanCancels(outcome) };
     return await this.#turn(call, async (turn) => {
       this.#recordOutcome(turn, outcome);
       await turn.proceed();
@@ -211,7 +214,7 @@ export class WorkflowHandler {
       // Commits only the task's outcome, so that a cancel can undo the step. The run's next timer then hits the same failure.
       if (task !== undefined) this.#recordOutcome(turn, task);
       else if (command?.type === 'cancel') obey(turn, command);
-      else if (!run.rules.stopsByLetter) turn.hold(error, 'its next commit has failed');
+      else if (!run.rules.stopsByLetter) turn.onCommitFailed(error);
       else {
         await noteDeadTimer(turn.cached, messageOf(error));
         if (run.head.stuck?.rejectsCallers) turn.answer();
@@ -269,17 +272,18 @@ export class WorkflowHandler {
         trace === undefined || trace === traceIdOf(call.event) ? 'same trace' : 'other trace',
       );
       run.nowMs = this.#context.clock.now();
-      const before = { owner: run.head.owner, held: run.head.held };
+      const before = { owner: run.head.owner, held: run.head.held, isPaused: run.head.isPaused };
       // A repair may have broken some.
       const wereBroken = brokenInvariants(run);
       if (isRetried(run.head, call.labels)) turn.retry(run.row.retry);
       const wasHeld = run.head.held?.error;
       const wasStuck = run.head.stuck;
       await act(turn);
+      awaitNextUndoAttempt(turn, wasStuck);
       awaitNewerCode(turn, wasStuck);
       giveResults(turn);
       if (beginNext(turn)) await turn.proceed();
-      tellParent(turn, before);
+      if (run.head.owner !== undefined) await tellParent(turn, before, call);
       const broken = brokenInvariants(run).find((name) => !wereBroken.includes(name));
       // Nothing is committed, and `onFailure` holds the run.
       if (broken !== undefined)
@@ -298,10 +302,12 @@ export class WorkflowHandler {
 
   #recordOutcome({ run, cached: { replay, services } }: Turn, outcome: TaskOutcome): void {
     const record = run.stepOf(outcome.data as TaskData | undefined);
+    for (const cancel of orphanCancels(outcome, run)) run.emit(cancel);
     if (record === undefined) return;
     if (record.undo !== undefined) return endUndo(run, record, outcome);
-    if (record.kind === 'child') hearChild(run, record, outcome);
-    else if (record.kind === 'call') endCall(run, record, outcome);
+    const { thenEveryMs } = this.#workflow.retry;
+    if (record.kind === 'child') hearChild(run, record, outcome, thenEveryMs);
+    else if (record.kind === 'call') endCall(run, record, outcome, thenEveryMs);
     else endStep(run, record, outcome);
     if (record.hasLost && record.status === 'done')
       services.warn(
@@ -324,9 +330,17 @@ export class WorkflowHandler {
 /** What ends a run's hold. */
 function wayOutOf({ head: { stuck, undoing, version }, held: [step] }: Run): string {
   if (stuck?.lookAfterMs) return `a process with version ${version} has it`;
+  if (stuck?.undo) return 'its undo succeeds, or you cancel it with undo: false';
   if (undoing) return 'you retry it, or cancel it with undo: false';
-  if (stuck === undefined && step?.kind === 'child') return 'you retry it or its child, or cancel it';
-  return stuck === undefined && step?.thenEveryMs ? 'its step succeeds' : 'you retry or cancel it';
+  if (stuck === undefined && step?.thenEveryMs) return `its ${step.kind ?? 'step'} succeeds`;
+  return stuck === undefined && step?.kind === 'child'
+    ? 'you retry it or its child, or cancel it'
+    : 'you retry or cancel it';
+}
+
+function orphanCancels({ data, error }: TaskOutcome, run?: Run): EmittedEvent[] {
+  const cancel = error?.code === 'cancelled' ? cancelOfOrphan(data, run) : undefined;
+  return cancel === undefined ? [] : [cancel];
 }
 
 /** The runtime has checked the state with `RUN_SCHEMA`. */

@@ -8,8 +8,16 @@ import { type Entry, NonRetryableError, type StateView, type ViewedKey } from '.
 import { parentOf } from '../runs/ids.ts';
 import { clearRefusal, isShownRefusal, refusalText, showsRefusal } from '../runs/refused-start.ts';
 import { issueInRun } from '../runs/run-schema.ts';
-import { type Attempts, type EarlyEvent, idOf, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
+import {
+  type Attempts,
+  type EarlyEvent,
+  hasEnded,
+  idOf,
+  type StepRecord,
+  type WorkflowRun,
+} from '../runs/run-state.ts';
 import { copyOf, heapBytesOf, sizeOf } from '../runs/values.ts';
+import { isStartedChild } from './steps/child.ts';
 import { isRetried } from './stored/phases.ts';
 import {
   byOrder,
@@ -26,6 +34,8 @@ import {
 /** How many characters are shown. Any run that fits into one state is shown whole. */
 const SHOWN_MAX = { all: 256 * 1024, early: 64 * 1024 } as const;
 const PAGE_MAX = 16;
+/** How many tasks one result can abort. */
+const CHILDREN_MAX = 1000;
 const HEAD = [
   'workflow',
   'status',
@@ -168,9 +178,21 @@ function withAttempts(step: StoredStep, key: ViewedKey): StepRecord {
 
 /** Tasks that one commit cannot abort find no run, and do nothing. */
 function remove(run: Run) {
+  abortChildren(run);
   for (const step of run.steps.values()) if (run.hasRoomForTask) run.abortTask(step);
   const timers = { continue: null, forget: null, retry: null, cancel: null };
   return { ...run.takeChanges(), state: null, entries: null, labels: null, timers };
+}
+
+/** The outcome of each aborted request cancels its child. */
+function abortChildren(run: Run): void {
+  const children = [...run.pending].filter(isStartedChild);
+  if (children.length > CHILDREN_MAX)
+    throw new NonRetryableError(`the run has over ${CHILDREN_MAX} open children: cancel it with undo: false first`);
+  for (const record of children) {
+    run.abortTask(record);
+    run.save(Object.assign(record, { task: undefined }));
+  }
 }
 
 function store(run: Run, shown: WorkflowRun, isOld: boolean): void {
@@ -204,6 +226,7 @@ function store(run: Run, shown: WorkflowRun, isOld: boolean): void {
   storeSteps(run, given, isOld);
   // An edit may change the path of `run`, so the next replay is not checked.
   if (run.hasChanges) delete head.consumed;
+  if (hasEnded(head)) abortChildren(run);
   moveSleeps(run, given);
   storeEarly(run, given);
 }

@@ -1,12 +1,15 @@
 /** A run as the child of another. runs/owner.ts has what the two tell each other. */
 
-import type { CloudEvent } from '../../../core/hooks/index.ts';
-import { isSameChild, noChild, noticeTo } from '../../runs/owner.ts';
+import type { CloudEvent, TaskPause } from '../../../core/hooks/index.ts';
+import { isSameChild, noChild, noticeTo, PAUSED } from '../../runs/owner.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import type { RunHead } from '../stored/run.ts';
 import { type Command, obey } from './commands.ts';
 import { addCaller } from './starts.ts';
 import type { Turn } from './turn.ts';
+
+/** How often a child that is ending looks for a pause. */
+const PAUSE_LOOK_MS = 30_000;
 
 /** The parent's cancel gets its reply once the run has ended, as a start does. */
 export function obeyParent(turn: Turn, cancel: Command, event: CloudEvent, caller: string | null): void {
@@ -19,12 +22,29 @@ export function obeyParent(turn: Turn, cancel: Command, event: CloudEvent, calle
 }
 
 /** Call it at the end of a turn. @param before  the head at the turn's start */
-export function tellParent({ run, replies }: Turn, before: Pick<RunHead, 'owner' | 'held'>): void {
-  const { owner } = run.head;
-  if (owner === undefined || hasEnded(run.head)) return;
-  const error = run.whyHeld?.error;
+export async function tellParent(turn: Turn, before: Told, call: Partial<TaskPause>): Promise<void> {
+  const { run, replies } = turn;
+  const { head } = run;
+  const { owner } = head;
+  if (owner === undefined || hasEnded(head)) return;
+  const needsTask = endsWithTask(turn);
+  head.isPaused = (needsTask && !turn.isInStep && (await call.areTasksPaused?.())) || undefined;
+  if (needsTask && !head.isPaused) turn.wakeWithin(PAUSE_LOOK_MS);
+  const error = noticeOf({ held: run.whyHeld, isPaused: head.isPaused });
   // A new request has had no notice yet. A cancel needs one, to show that it has arrived.
-  const isNews =
-    owner === before.owner ? error !== before.held?.error : error !== undefined || run.phase !== 'advancing';
+  const isNews = owner === before.owner ? error !== noticeOf(before) : error !== undefined || run.phase !== 'advancing';
   if (isNews) replies.push(noticeTo(owner, error));
+}
+
+type Told = Pick<RunHead, 'owner' | 'held' | 'isPaused'>;
+
+function noticeOf({ held, isPaused }: Told): string | undefined {
+  return held?.error ?? (isPaused && PAUSED);
+}
+
+/** Whether the run is ending, and waits for a step or an undo of its own. */
+function endsWithTask({ run, cached }: Turn): boolean {
+  if (run.phase === 'advancing' || run.whyHeld !== undefined) return false;
+  if (cached.toUndo?.at(-1)?.undo?.task !== undefined) return true;
+  return [...run.pending].some(({ kind, undo }) => kind === undefined || undo?.task !== undefined);
 }

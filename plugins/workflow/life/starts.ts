@@ -146,11 +146,7 @@ function join(turn: Turn, event: CloudEvent, caller: string | null): void {
       'other data',
       `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`,
     );
-  else if (
-    event.workflowcall !== undefined &&
-    event.workflowstep !== run.start?.event.workflowstep &&
-    hasEnded(run.head)
-  )
+  else if (event.workflowcall !== undefined && event.workflowstep !== run.start?.event.workflowstep)
     turn.cached.services.warn('earlier result', EARLIER_RESULT);
   // Only a warning: the call may have a timeout, lose a race, or come from the key's last run.
   if (event.workflowparent === parentIdOf(turn.cached.services) && !hasEnded(run.head))

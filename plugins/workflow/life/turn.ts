@@ -24,7 +24,7 @@ import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
 import { noteConsumed } from '../replay/fit.ts';
 import { allowFix, nextLookMs, refuseIfIdle } from '../replay/plain-awaits.ts';
 import type { Replay, Request } from '../replay/replay.ts';
-import { isStartedChild, stopChild } from '../steps/child.ts';
+import { isStartedChild, leaveChild, stopChild } from '../steps/child.ts';
 import { Call, cancelChild } from '../steps/send.ts';
 import { isDeclared, UnsupportedError } from '../steps/step-error.ts';
 import { endNextWait, hasFired } from '../steps/waits.ts';
@@ -149,6 +149,20 @@ export class Turn {
     else if (this.run.result === undefined) delete head.hasReturned;
   }
 
+  /** The next commit has failed for good. That may be due to the cancel for a child whose pipeline is removed. */
+  onCommitFailed(error: unknown): void {
+    const { run } = this;
+    const children = run.head.skipsUndo ? [...run.pending].filter(isStartedChild) : [];
+    if (children.length === 0) return this.hold(error, 'its next commit has failed');
+    for (const record of children) if (!run.isFull) leaveChild(run, record, this.cached.services.warn);
+  }
+
+  /** Call it after `proceed`. */
+  wakeWithin(ms: number): void {
+    const at = this.run.nowMs + ms;
+    if (this.timers.continue !== undefined && !this.run.isFull && at < this.#wakeAtMs) this.timers.continue = { at };
+  }
+
   /** Gives all callers the run's result or error. */
   answer(): void {
     const { head, result } = this.run;
@@ -202,11 +216,12 @@ export class Turn {
       this.#awaited = new Set([...run.pending].filter((record) => replay.requests.has(idOf(record))));
   }
 
-  /** For `thenEveryMs`. The run stays held until an attempt succeeds. */
+  /** For `thenEveryMs`. A step stays held until an attempt succeeds. A call or a child continues as after a retry. */
   #tryHeldSteps({ requests }: Replay): void {
     const { run } = this;
     for (const record of [...run.held]) {
-      if (record.thenEveryMs === undefined || record.task !== undefined || !this.#isDue(record.dueAtMs ?? 0)) continue;
+      const isTrying = record.kind === undefined && record.task !== undefined;
+      if (record.thenEveryMs === undefined || isTrying || !this.#isDue(record.dueAtMs ?? 0)) continue;
       if (run.hasRoomForTask) requests.get(idOf(record))?.start?.(run, record);
     }
   }

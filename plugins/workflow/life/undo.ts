@@ -1,14 +1,15 @@
 /** Undoes the steps of a run, one task at a time and the last first. An undo is a closure of `run`, so a replay has to find it. */
 
 import type { EmittedEvent, TaskOutcome } from '../../../core/hooks/index.ts';
-import { messageOf, messageWithCauses, stackOf } from '../../runs/errors.ts';
+import { isFinal, messageOf, messageWithCauses, stackOf } from '../../runs/errors.ts';
 import { idOf, labelOf } from '../../runs/run-state.ts';
 import { skipTo } from '../old-rules/skip-to-undo.ts';
 import type { CachedRun } from '../replay/cache.ts';
 import type { Replay, Request } from '../replay/replay.ts';
 import { Call } from '../steps/send.ts';
 import { Step } from '../steps/step.ts';
-import { byOrder, type Run, type StoredStep } from '../stored/run.ts';
+import { byOrder, type Run, type RunHead, type StoredStep } from '../stored/run.ts';
+import type { Turn } from './turn.ts';
 
 /** Starts the next undo, unless one is running or has failed. @returns its step; undefined once all are undone */
 export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boolean): Promise<StoredStep | undefined> {
@@ -21,10 +22,14 @@ export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boole
   if (record.undo?.status !== 'pending') record.undo = { status: 'pending' };
   if (!isDue(record.undo.dueAtMs ?? 0)) return record;
   delete record.undo.dueAtMs;
-  const found = await findUndo(cached, record);
-  if (typeof found === 'string') failUndo(run, record, found);
-  else found.start(run, record);
+  await startUndo(cached, record);
   return record;
+}
+
+async function startUndo(cached: CachedRun, record: StoredStep): Promise<void> {
+  const found = await findUndo(cached, record);
+  if (typeof found === 'string') failUndo(cached.run, record, { error: found });
+  else found.start(cached.run, record);
 }
 
 /** For a cancel without undo. */
@@ -40,16 +45,37 @@ export function abortUndos(cached: CachedRun): void {
 }
 
 export function endUndo(run: Run, record: StoredStep, { result, error, attempt }: TaskOutcome): void {
-  record.undo = { status: 'pending', attempts: (record.undo?.attempts ?? 0) + attempt };
-  if (error !== undefined) return failUndo(run, record, messageWithCauses(error), stackOf(error));
+  const { attempts = 0, thenEveryMs } = record.undo ?? {};
+  record.undo = { status: 'pending', attempts: attempts + attempt };
+  if (error !== undefined) {
+    const failure = { error: messageWithCauses(error), stack: stackOf(error) };
+    return failUndo(run, record, failure, isFinal(error) ? undefined : thenEveryMs);
+  }
+  if (run.head.stuck?.undo?.step === idOf(record)) delete run.head.stuck;
   // The task's result is the events that `Step.undo` has returned.
   record.undo.events = result as EmittedEvent[];
   run.save(record);
 }
 
-function failUndo(run: Run, record: StoredStep, error: string, stack?: string): void {
+function failUndo(run: Run, record: StoredStep, { error, stack }: Failure, thenEveryMs?: number): void {
   record.undo = { ...record.undo, status: 'failed', error, stack };
-  run.stopAtUndo(run.save(record));
+  run.stopAtUndo(run.save(record), thenEveryMs);
+}
+
+type Failure = Pick<StoredStep, 'error' | 'stack'>;
+
+/** For `thenEveryMs`. Call it at the end of a turn. @param before  what had stopped the run at the turn's start */
+export function awaitNextUndoAttempt({ run, timers }: Turn, before: RunHead['stuck']): void {
+  const { stuck } = run.head;
+  if (stuck?.undo !== undefined && stuck !== before) timers.continue = { afterMs: Math.ceil(stuck.undo.thenEveryMs) };
+}
+
+/** Call it when the timer `continue` fires. The run stays held until an attempt succeeds. */
+export async function tryHeldUndo({ run, cached }: Turn): Promise<void> {
+  const record = run.steps.get(run.head.stuck?.undo?.step ?? '');
+  if (record?.undo?.status !== 'failed') return;
+  record.undo.status = 'pending';
+  await startUndo(cached, record);
 }
 
 /** Includes the undos that a deploy has added. */

@@ -3,9 +3,17 @@
  *
  *     started ──▶ a cancel is sent ─┬─ the child has failed or is cancelled ─────────────▶ ended
  *                                   └─ it has finished all the same ──▶ its undo runs ──▶ ended
+ *
+ * If a run loses a child's request otherwise, as by an erase or a repair, the child is an orphan, and gets a cancel without undo.
  */
 
-import { defineTopic, type TaskOutcome, withTraceOf } from '../../../core/hooks/index.ts';
+import {
+  defineTopic,
+  type EmittedEvent,
+  type EventInit,
+  type TaskOutcome,
+  withTraceOf,
+} from '../../../core/hooks/index.ts';
 import { COMMANDS } from '../../runs/commands.ts';
 import type { RunPlugin } from '../../runs/definition.ts';
 import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, UsageError } from '../../runs/errors.ts';
@@ -16,8 +24,8 @@ import { labelOf } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import type { ChildOptions } from '../context.ts';
 import type { Replay } from '../replay/replay.ts';
-import type { ChildStop, Run, StoredStep } from '../stored/run.ts';
-import { callIdOf, causeIn } from './ids.ts';
+import type { ChildAddress, ChildStop, Run, StoredStep, TaskData } from '../stored/run.ts';
+import { addressOfChild, causeIn } from './ids.ts';
 import { Call, endCall } from './send.ts';
 import type { Step } from './step.ts';
 
@@ -84,17 +92,17 @@ export function isStartedChild(record: StoredStep): boolean {
   return record.kind === 'child' && record.child !== undefined;
 }
 
-/** Records a notice or the reply of a child. */
-export function hearChild(run: Run, record: StoredStep, outcome: TaskOutcome): void {
+/** Records a notice or the reply of a child. @param thenEveryMs  the workflow's */
+export function hearChild(run: Run, record: StoredStep, outcome: TaskOutcome, thenEveryMs?: number): void {
   const { error } = outcome;
-  if (error?.code === 'dead-letter') return onNotice(run, record, error);
+  if (error?.code === 'dead-letter') return onNotice(run, record, error, thenEveryMs);
   run.release(record);
   if (record.stop !== undefined) return onStopped(run, record, record.stop, outcome);
   if (error?.code !== 'timeout' && error?.code !== 'expired') return endCall(run, record, outcome);
   Object.assign(record, { task: undefined, stop: { sent: 0, timeout: failureOf(error) } });
 }
 
-function onNotice(run: Run, record: StoredStep, error: { readonly cause?: unknown }): void {
+function onNotice(run: Run, record: StoredStep, error: { readonly cause?: unknown }, thenEveryMs?: number): void {
   const { name, message } = propertiesOf(error.cause);
   if (name === NOTICES.resumed) return run.release(record);
   const isLetter = name !== NOTICES.held && name !== NOTICES.failedJob;
@@ -102,6 +110,8 @@ function onNotice(run: Run, record: StoredStep, error: { readonly cause?: unknow
     error: messageOf(isLetter ? error : message),
     stack: stackOf(error.cause),
     hasLetter: isLetter || undefined,
+    // A child workflow has an interval of its own.
+    thenEveryMs: name === NOTICES.failedJob && record.stop === undefined ? thenEveryMs : undefined,
   });
 }
 
@@ -131,29 +141,50 @@ export function stopChild(run: Run, record: StoredStep, { isDue, warn, undoer }:
   const { skipsUndo } = run.head;
   const isWaiting = record.heldIn === undefined ? record.task !== undefined : run.held.has(record);
   if (stop.sent === 0 || !isWaiting || stop.skipsUndo !== skipsUndo) sendCancel(run, record, stop);
-  if (record.dueAtMs === undefined || !isDue(record.dueAtMs)) return;
-  if (!skipsUndo) return run.hold(record, { error: NO_RESPONSE });
-  warn('no response', `it ends without ${labelOf(record)}, which gets its cancel once its pipeline runs`);
+  const isSilent = record.dueAtMs !== undefined && isDue(record.dueAtMs);
+  if (skipsUndo && (isSilent || run.held.has(record))) leaveChild(run, record, warn);
+  else if (isSilent) run.hold(record, { error: NO_RESPONSE });
+}
+
+/** For a cancel without undo, which must end the run even if the child cannot be reached. */
+export function leaveChild(run: Run, record: StoredStep, warn: Warn): void {
+  const { key, topic } = record.child ?? {};
+  const child = `${labelOf(record)} (key ${JSON.stringify(key)} of ${topic})`;
+  warn('no response', `it ends without ${child}, which is paused, missing or behind. That child's cancel follows`);
   run.abortTask(record);
   close(run, record);
+}
+
+/** @param run  the key's run, if it is open. @returns the cancel for the child of this aborted or erased task, unless the run owns it */
+export function cancelOfOrphan(data: unknown, run?: Run): EmittedEvent | undefined {
+  const { step = '', child }: Partial<TaskData> = propertiesOf(data);
+  const record = run?.steps.get(step);
+  if (child === undefined || (record?.status === 'pending' && record.child?.key === child.key)) return undefined;
+  return { topic: child.topic, event: cancelOf(child, { undo: false }) };
+}
+
+/** With `withdraws`, a later redrive of the child's start does nothing. */
+function cancelOf({ key, callId }: ChildAddress, data: { readonly undo: boolean }): EventInit {
+  const attributes = { workflowowned: 'true', workflowstep: callId, withdraws: digestOf(key) };
+  return { type: COMMANDS.cancel, partitionkey: key, data, ...attributes };
 }
 
 /** The cancel replaces the record's task. It passes a retry on, too. */
 function sendCancel(run: Run, record: StoredStep, stop: ChildStop): void {
   const { head, start } = run;
-  const { topic = '', key: partitionkey = '', pipeline } = record.child ?? {};
+  const child = addressOfChild(head, record);
   const { hasLetter } = record;
   const workflowcall = stop.sent > 0 && record.heldIn !== undefined && !run.held.has(record) ? 'retry' : 'first';
   run.release(record);
   Object.assign(stop, { sent: stop.sent + 1, skipsUndo: head.skipsUndo });
   record.dueAtMs = run.nowMs + RESPONSE_WAIT_MS;
-  // A redrive of its start would begin a run that nobody owns. The cancel follows once that is discarded.
+  // Nobody needs its dead letter any more. The cancel follows once that is discarded.
   if (hasLetter) return run.redriveTask(record, false);
-  const attributes = { workflowowned: 'true', workflowstep: callIdOf(head, record), workflowcall };
-  const cancel = { type: COMMANDS.cancel, partitionkey, data: { undo: !head.skipsUndo }, ...attributes };
+  const cancel = { ...cancelOf(child, { undo: !head.skipsUndo }), workflowcall };
   const event = start === undefined ? cancel : withTraceOf(start.event, cancel);
-  const idFrom = causeIn(head, digestOf(partitionkey, stop.sent));
-  run.startTask(record, { request: { topic, event, idFrom, pipeline, staysOpen: true } });
+  const idFrom = causeIn(head, digestOf(child.key, stop.sent));
+  const request = { topic: child.topic, event, idFrom, pipeline: record.child?.pipeline, staysOpen: true };
+  run.startTask(record, { request }, child);
 }
 
 function undoFinished(run: Run, record: StoredStep, undoer: Step | undefined): void {

@@ -25,7 +25,7 @@ import { asStored, check, copyOf, type Outcome, writeOutput } from '../../runs/v
 import type { CallOptions } from '../context.ts';
 import { type Replay, Request } from '../replay/replay.ts';
 import type { Run, StoredStep } from '../stored/run.ts';
-import { callIdOf, causeIn, parentIdOf } from './ids.ts';
+import { addressOfChild, callIdOf, causeIn, parentIdOf } from './ids.ts';
 import { Step } from './step.ts';
 import { stepErrorOf } from './step-error.ts';
 
@@ -138,7 +138,7 @@ export class Call extends Send {
   }
 
   override start(run: Run, record: StoredStep): void {
-    record.heldIn = undefined;
+    Object.assign(record, { heldIn: undefined, dueAtMs: undefined });
     const sent = run.rules.holdsErrors ? this.#digest() : undefined;
     const isSame = (record.sent ?? sent) === sent;
     const { id, partitionkey = this.event.subject } = this.event;
@@ -171,13 +171,15 @@ export class Call extends Send {
     if (this.undoer !== undefined) record.hasUndo = true;
     if (onExhausted === 'throw') record.throwsIfExhausted = true;
     record.child = { topic: this.topicName, key: partitionkey?.toString(), pipeline };
+    const child = record.kind === 'child' ? addressOfChild(run.head, record) : undefined;
+    if (child !== undefined) Object.assign(event, { withdrawid: digestOf(child.key) });
     const request = {
       ...this.addressed(event, round),
       pipeline,
       staysOpen: run.rules.holdsErrors,
       repeat: record.repeat,
     };
-    run.startTask(record, { request, timeoutMs: timeoutMs === undefined ? undefined : Math.max(1, timeoutMs) });
+    run.startTask(record, { request, timeoutMs: timeoutMs === undefined ? undefined : Math.max(1, timeoutMs) }, child);
   }
 
   override async read(record: StoredStep): Promise<Outcome> {
@@ -209,7 +211,8 @@ export class Call extends Send {
   }
 }
 
-export function endCall(run: Run, record: StoredStep, { result, error }: TaskOutcome): void {
+/** @param thenEveryMs  the workflow's */
+export function endCall(run: Run, record: StoredStep, { result, error }: TaskOutcome, thenEveryMs?: number): void {
   // The run is being undone, and has only waited to learn what to undo.
   const isLate = record.lastAttempt !== undefined;
   if (error === undefined) {
@@ -226,7 +229,8 @@ export function endCall(run: Run, record: StoredStep, { result, error }: TaskOut
     (FINAL.includes(error.code) && !isUnanswered) || (name === 'NonRetryableError' && !INVALID.includes(code));
   if (run.rules.holdsErrors && !isFinal && !isLate && !record.throwsIfExhausted) {
     if (!isOpen) Object.assign(record, { task: undefined, repeat: (record.repeat ?? 0) + 1 });
-    return error.code === 'discarded' ? void run.save(record) : run.hold(record, failure);
+    if (error.code === 'discarded') return void run.save(record);
+    return run.hold(record, { ...failure, thenEveryMs: isOpen ? thenEveryMs : undefined });
   }
   if (isOpen) run.abortTask(record);
   // After a timeout the child may still run, and so may a dead letter. So a failure of the run cancels it.

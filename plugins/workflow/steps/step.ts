@@ -64,7 +64,10 @@ export class Step extends Request {
     if (this.options.undo !== undefined) record.hasUndo = true;
     if (this.options.abortOnCancel) record.abortOnCancel = true;
     if (this.options.onExhausted === 'throw') record.throwsIfExhausted = true;
-    if (record.undo !== undefined) return run.startTask(record, taskOf(this.options, record.undo));
+    if (record.undo !== undefined) {
+      if (run.rules.holdsErrors) record.undo.thenEveryMs = this.options.thenEveryMs;
+      return run.startTask(record, taskOf(this.options, record.undo));
+    }
     if (this.options.thenEveryMs !== record.thenEveryMs) record.thenEveryMs = this.options.thenEveryMs;
     const isRetried = record.heldIn !== undefined && !run.held.has(record);
     if (isRetried) Object.assign(record, { heldIn: undefined, attempts: 0, dueAtMs: undefined });

@@ -84,6 +84,8 @@ export interface RunHead
   skipsUndo?: true | undefined;
   /** For a child: the one of its `callers` that is its parent's latest request. */
   owner?: string | undefined;
+  /** For a child: it has told its parent that a pause keeps it from ending. */
+  isPaused?: true | undefined;
   /** `run` itself has thrown a NonRetryableError, so the failure needs no attention. */
   isExpected?: true;
   /** An item of `map` has thrown at a new point, so no deploy is at fault if a replay does the same. */
@@ -98,6 +100,8 @@ export interface RunHead
     hasLetter?: boolean;
     /** Set if older code has stopped it: the wait until it next looks for code of its version. */
     lookAfterMs?: number;
+    /** Set if an undo with `thenEveryMs` has stopped it. */
+    readonly undo?: { readonly step: string; readonly thenEveryMs: number } | undefined;
   };
 }
 
@@ -113,7 +117,7 @@ export interface StoredStep extends StepRecord, TaskOwner {
   /** A replay settles steps in this order. A step gets a new one when it ends. */
   order: number;
   /** `events`: the undo has succeeded, and these are not committed yet. */
-  undo?: UndoRecord & TaskOwner & { events?: readonly EmittedEvent[] };
+  undo?: UndoRecord & TaskOwner & { events?: readonly EmittedEvent[]; thenEveryMs?: number | undefined };
   /** It has ended, and `run` has not yet continued from it without throwing. */
   isNew?: true;
   output?: SchemaOutput | undefined;
@@ -205,6 +209,15 @@ export interface TaskData {
   readonly step: string;
   /** Tells it from the tasks of a deleted or repaired run. */
   readonly ref: string;
+  /** For the request to a child: what a cancel needs once the run is gone. */
+  readonly child?: ChildAddress | undefined;
+}
+
+export interface ChildAddress {
+  readonly topic: string;
+  readonly key: string;
+  /** The attribute `workflowstep` of its start. */
+  readonly callId: string;
 }
 
 export class Run {
@@ -355,14 +368,15 @@ export class Run {
   hold(step: StoredStep, fields: Partial<StoredStep>): void {
     const { head } = this;
     if (this.phase === 'advancing' && !step.hasLost && step.stop === undefined) step.heldAt ??= ++head.order;
-    const dueAtMs = step.thenEveryMs && Math.ceil(this.nowMs + step.thenEveryMs);
-    this.save(Object.assign(step, fields, { heldIn: head.retries ?? 0, dueAtMs }));
+    const { thenEveryMs } = Object.assign(step, fields);
+    const dueAtMs = thenEveryMs && Math.ceil(this.nowMs + thenEveryMs);
+    this.save(Object.assign(step, { heldIn: head.retries ?? 0, dueAtMs }));
   }
 
   /** Ends a child's hold, if it has one. */
   release(step: StoredStep): void {
     const cleared = { heldIn: undefined, hasLetter: undefined, dueAtMs: undefined, error: undefined, stack: undefined };
-    this.save(Object.assign(step, cleared));
+    this.save(Object.assign(step, cleared, { thenEveryMs: undefined }));
   }
 
   /** Ends an undo that has succeeded, with its events. @returns whether the step had one */
@@ -403,10 +417,10 @@ export class Run {
   }
 
   /** Starts the task of a step, or of its undo once it has one. */
-  startTask(step: StoredStep, setting: Omit<TaskSetting, 'data'>): void {
+  startTask(step: StoredStep, setting: Omit<TaskSetting, 'data'>, child?: ChildAddress): void {
     const ref = this.#nextToken;
     (step.undo ?? step).task = ref;
-    this.#tasks.set(taskNameOf(step), { data: { step: idOf(step), ref }, ...setting });
+    this.#tasks.set(taskNameOf(step), { data: { step: idOf(step), ref, ...(child && { child }) }, ...setting });
     this.#changedBytes += sizeOf(setting.request?.event.data);
     this.save(step);
   }
@@ -428,10 +442,10 @@ export class Run {
   }
 
   /** Makes the run wait for a retry, because this step's undo has failed. */
-  stopAtUndo(step: StoredStep): void {
-    const error = `the undo of ${labelOf(step)} failed: ${step.undo?.error}`;
+  stopAtUndo(step: StoredStep, thenEveryMs?: number): void {
     this.head.stuck = {
-      error,
+      error: `the undo of ${labelOf(step)} failed: ${step.undo?.error}${intervalText(thenEveryMs)}`,
+      undo: thenEveryMs === undefined ? undefined : { step: idOf(step), thenEveryMs },
       stack: step.undo?.stack,
       rejectsCallers: this.rules.stopsByLetter,
       hasLetter: step.undo?.status === 'stuck',
@@ -510,9 +524,12 @@ export class Run {
 
 function holdTextOf(step: StoredStep): string {
   const { kind, child, error, thenEveryMs } = step;
-  if (kind === 'child')
-    return `${labelOf(step)} (key ${JSON.stringify(child?.key)} of ${child?.topic}) is held: ${error}`;
-  return `${labelOf(step)} failed: ${error}${thenEveryMs ? `. It is tried again every ${thenEveryMs} ms (thenEveryMs)` : ''}`;
+  const what = kind === 'child' ? `(key ${JSON.stringify(child?.key)} of ${child?.topic}) is held` : 'failed';
+  return `${labelOf(step)} ${what}: ${error}${intervalText(thenEveryMs)}`;
+}
+
+function intervalText(thenEveryMs: number | undefined): string {
+  return thenEveryMs ? `. It is tried again every ${thenEveryMs} ms (thenEveryMs)` : '';
 }
 
 /** Readers of a stream see it, so the usual step's task has just its name. */

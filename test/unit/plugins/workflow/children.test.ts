@@ -1,6 +1,6 @@
 /** `child`, and the ways out of a hold. */
 
-import { fields, NonRetryableError, type StandardSchema, text } from '../../../../core/hooks/index.ts';
+import { defineHandler, fields, NonRetryableError, type StandardSchema, text } from '../../../../core/hooks/index.ts';
 import {
   defineJob,
   defineWorkflow,
@@ -17,6 +17,7 @@ import { unchecked } from '../../../support/unchecked.ts';
 const t = suite('plugins/workflow, children');
 const HOUR = 3_600_000;
 const KEY = 'acme/tea';
+type Handlers = NonNullable<NonNullable<Parameters<typeof testTopology>[0]>['handlers']>;
 type Code = (context: LiveContext) => Promise<unknown>;
 
 let topology: TestTopology;
@@ -29,8 +30,14 @@ let starts = 1;
 t.after.each(() => topology.close());
 
 const retry = { attempts: 1 };
-const orderOf = (version: number) =>
-  defineWorkflow({ name: 'order', version, restart: true, retry, run: (_, context) => code(context) });
+const orderOf = (version: number, thenEveryMs?: number) =>
+  defineWorkflow({
+    name: 'order',
+    version,
+    restart: true,
+    retry: { ...retry, thenEveryMs },
+    run: (_, context) => code(context),
+  });
 const order = orderOf(1);
 const shipping = defineWorkflow({ name: 'shipping', version: 1, retry, run: (_, context) => childCode(context) });
 const label = defineJob({
@@ -40,18 +47,26 @@ const label = defineJob({
   run: ({ data }) => act(`label ${data.to}`),
 });
 
-async function open(parent: Code, child: Code = async () => {}, isDown: readonly string[] = []): Promise<void> {
+const bank = defineHandler({ name: 'bank', retry, create: () => ({ handle: () => ({ reply: act('pay') }) }) });
+const HANDLERS = [order, shipping, label, bank];
+
+async function open(
+  parent: Code,
+  child: Code = async () => {},
+  isDown: readonly string[] = [],
+  handlers: Handlers = HANDLERS,
+): Promise<void> {
   [effects, down, code, childCode] = [[], new Set(isDown), parent, child];
-  topology = await testTopology({ propagator: 'log', handlers: [order, shipping, label] });
+  topology = await testTopology({ propagator: 'log', handlers });
   await start();
 }
 
-async function restart(version = 1): Promise<void> {
+async function restart(handlers: Handlers = HANDLERS): Promise<void> {
   const { clock, znodes } = topology;
   await topology.close();
   topology = await testTopology({
     propagator: 'log',
-    handlers: [orderOf(version), shipping, label],
+    handlers,
     clock,
     znodes,
     seed: ++starts,
@@ -179,6 +194,90 @@ t('a paused child holds its cancelled parent, until it runs', async () => {
   assert.equal([effects.slice(2), (await parent()).status], [['undo pack', 'undo charge'], 'cancelled']);
 });
 
+for (const when of ['before the cancel', 'between two attempts of its undo'])
+  t(`a child whose steps are paused ${when} holds its cancelled parent, until they resume`, async () => {
+    await open(charged, async ({ step, sleep }) => {
+      await step('pack', () => act('pack'), { undo: () => act('undo pack'), attempts: 2, delayMs: 10_000 });
+      await sleep('pickup', HOUR);
+    });
+    const children = runsOf(topology, shipping);
+    if (when === 'before the cancel') await children.pause();
+    down.add('undo pack');
+    await after(orders().cancel(KEY));
+    down.clear();
+    await after(children.pause(), 60_000);
+    assert.match((await parent()).error ?? '', /child "ship" .* is held: .*paused/);
+    await after(children.resume());
+    assert.equal([effects.slice(2), (await parent()).status], [['undo pack', 'undo charge'], 'cancelled']);
+  });
+
+t('a child whose undo only takes long does not hold its parent', async () => {
+  await open(charged, async ({ step, sleep }) => {
+    const undo = () => topology.clock.wait(HOUR, new AbortController().signal);
+    await step('pack', () => act('pack'), { undo, timeoutMs: 2 * HOUR });
+    await sleep('pickup', HOUR);
+  });
+  await after(orders().cancel(KEY), HOUR / 2);
+  assert.is((await parent()).status, 'running');
+  await topology.advance(HOUR);
+  assert.is((await parent()).status, 'cancelled');
+});
+
+t('a paused job that still has to call onFailure holds its cancelled parent, until a cancel without undo', async () => {
+  const failing: RunPlugin = defineJob({
+    name: 'label',
+    run: () => slow('label').then(() => Promise.reject(new NonRetryableError('no'))),
+    onFailure: () => void act('onFailure'),
+  });
+  await open(({ child }) => child('label', failing), undefined, [], [order, failing]);
+  await after(runsOf(topology, failing).pause(), 20_000);
+  await after(orders().cancel(KEY));
+  assert.match((await parent()).error ?? '', /child "label" .* is held: .*paused/);
+  await after(orders().cancel(KEY, { undo: false }));
+  assert.is((await parent()).status, 'cancelled');
+});
+
+const REMOVALS: Readonly<Record<string, (run: WorkflowRun) => Promise<unknown>>> = {
+  'is deleted': () => topology.setState('order', KEY, { state: null }),
+  'is ended by hand': (run) => topology.setState('order', KEY, { state: { ...run, status: 'done' } }),
+  'has its step finished by hand': (run) =>
+    topology.setState('order', KEY, {
+      state: { ...run, steps: run.steps.map((step) => ({ ...step, status: 'done' })) },
+    }),
+};
+for (const [how, remove] of Object.entries(REMOVALS))
+  t(`if a parent ${how}, its children and theirs are cancelled without undo`, async () => {
+    await open(charged, async (context) => {
+      await undoable(context, 'pack');
+      const depth = context.key.split('~ship~').length - 1;
+      await (depth < 2 ? context.child('ship', shipping) : context.sleep('pickup', HOUR));
+      await undoable(context, 'book');
+    });
+    await after(remove(await parent()), 2 * HOUR);
+    assert.equal(effects, ['charge', 'pack', 'pack']);
+    assert.equal([(await runsOf(topology, shipping).counts()).cancelled, topology.deadLetters()], [2, []]);
+  });
+
+for (const isHeldFirst of [true, false])
+  t(
+    `a cancel without undo ends a ${isHeldFirst ? 'held' : 'waiting'} parent whose child's pipeline is removed`,
+    async () => {
+      await open(charged, packed);
+      await restart([order]);
+      if (isHeldFirst) {
+        await after(orders().cancel(KEY), 60_000);
+        assert.match((await parent()).error ?? '', /ship.*no pipeline handles topic shipping/);
+      }
+      await after(orders().cancel(KEY, { undo: false }), 60_000);
+      assert.is((await parent()).status, 'cancelled');
+      assert.match(log(), /ends without child "ship"/);
+      // The cancel that it could not send is a dead letter.
+      await restart();
+      await after(topology.redrive('order'), 2 * HOUR);
+      assert.equal([effects, (await runsOf(topology, shipping).counts()).cancelled], [['charge', 'pack'], 1]);
+    },
+  );
+
 t('an erased child counts as cancelled', async () => {
   await open(charged, packed);
   await after(topology.erase({ prefix: await childKey() }));
@@ -207,6 +306,54 @@ t('with thenEveryMs, a held step is tried once in each interval', async () => {
   assert.equal([attempts, (await parent()).status], [5, 'done']);
 });
 
+for (const whose of ['a step', 'a child that has lost a race'])
+  t(`with thenEveryMs, the undo of ${whose} is tried again, and the run stays held meanwhile`, async () => {
+    const statuses: unknown[] = [];
+    const undo = async () => statuses.push((await topology.stateOf<WorkflowRun>('order', KEY))?.status) && act('undo');
+    const parentCode: Code = async ({ step, race, child, sleep }) => {
+      if (whose === 'a step') await step('book', () => act('book'), { undo });
+      else await race({ ship: () => child('ship', shipping, undefined, { undo }), late: () => sleep('late', 5000) });
+      throw new NonRetryableError('no');
+    };
+    const handlers = [orderOf(1, HOUR), shipping];
+    await open(parentCode, ({ step }) => step('book', () => slow('book')), ['undo'], handlers);
+    await topology.advance(1.5 * HOUR);
+    assert.match((await parent()).error ?? '', /undo is down.*thenEveryMs/);
+    await restart(handlers);
+    await topology.advance(HOUR);
+    down.clear();
+    await topology.advance(5 * HOUR);
+    assert.equal(statuses, ['running', 'held', 'held', 'held']);
+    assert.equal([effects, (await parent()).status], [['book', 'undo'], 'failed']);
+  });
+
+t('thenEveryMs does not repeat an undo that has thrown a NonRetryableError', async () => {
+  const undo = () => Promise.reject(new NonRetryableError(act('refused')));
+  await open(async ({ step, waitFor }) => [
+    await step('a', () => {}, { undo, thenEveryMs: HOUR }),
+    await waitFor('go'),
+  ]);
+  await after(orders().cancel(KEY), 5 * HOUR);
+  assert.equal([effects, (await parent()).status], [['refused'], 'held']);
+});
+
+const ASKS: Readonly<Record<string, Code>> = {
+  'a called handler': ({ call }) => call('pay', 'bank', { type: 'pay', partitionkey: 'k' }),
+  'a called job': ({ call }) => call('label', 'label', { type: 'start', partitionkey: 'k', data: { to: 'ada' } }),
+  'a child job': ({ child }) => child('label', label, { to: 'ada' }),
+};
+for (const [what, ask] of Object.entries(ASKS))
+  t(`with the workflow's thenEveryMs, ${what} gets new attempts`, async () => {
+    await open(ask, undefined, ['pay', 'label ada'], [orderOf(1, HOUR), label, bank]);
+    await topology.advance(2.5 * HOUR);
+    assert.match((await parent()).error ?? '', /is down.*thenEveryMs/);
+    down.clear();
+    await topology.advance(HOUR / 4);
+    assert.is((await parent()).status, 'held');
+    await topology.advance(HOUR / 2);
+    assert.equal([effects.length, (await parent()).status], [1, 'done']);
+  });
+
 t('a retry does not wait for thenEveryMs', async () => {
   await open(({ step }) => step('a', () => act('a'), { thenEveryMs: HOUR }), undefined, ['a']);
   down.clear();
@@ -217,7 +364,7 @@ t('a retry does not wait for thenEveryMs', async () => {
 t('a retry with a version frees a run of a deploy that forgot to raise it', async () => {
   await open(async (context) => [await undoable(context, 'reserve'), await context.waitFor('go')]);
   code = async (context) => [context.version >= 2 && (await undoable(context, 'reserve')), await context.waitFor('go')];
-  await restart(2);
+  await restart([orderOf(2), shipping]);
   await after(orders().send(KEY, 'go'));
   assert.match((await parent()).error ?? '', /retry it with version 2/);
   await after(orders().retry(KEY, { version: 2 }));
@@ -252,6 +399,14 @@ t('unread events, and a step that succeeds after losing, are logged', async () =
   assert.is((await parent()).early.length, 1);
   await start();
   assert.equal((await parent()).early, []);
+});
+
+t("a call says when it joins the open run of another run's start", async () => {
+  await open(({ call }) => call('ship', 'shipping', { type: 'start', partitionkey: 'k' }), packed);
+  await after(orders().cancel(KEY));
+  assert.match(log(), /call "ship" to shipping goes on/);
+  await start();
+  assert.match(log(), /gets the outcome of an earlier start/);
 });
 
 t('a call says when it finds no run, and calls a failed job no dead letter', async () => {

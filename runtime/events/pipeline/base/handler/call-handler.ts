@@ -40,7 +40,7 @@ import { merged } from '../../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
-import { entriesOf, RESOLVE_CHANGE, TASK_STAGE, UNDECLARED_ENTRIES } from './key-reads.ts';
+import { entriesOf, RESOLVE_CHANGE, TASK_STAGE, TASKS_PAUSED, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain } from './main-calls.ts';
 import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
 
@@ -264,7 +264,10 @@ function callWithState(
     const own = Object.assign(handling, { state });
     if (declares?.entries && callMain) Object.assign(own, { entries: entriesOf(key, callMain) });
     if (declares?.tasks && callMain)
-      Object.assign(own, { stageOf: (name: string) => callMain(TASK_STAGE, { key, name }) });
+      Object.assign(own, {
+        stageOf: (name: string) => callMain(TASK_STAGE, { key, name }),
+        areTasksPaused: () => callMain(TASKS_PAUSED, null),
+      });
     if (declares?.labels) Object.assign(own, { labels: { ...before.labels } });
     const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {

@@ -27,6 +27,7 @@ import {
 } from '../../../../../core/events/tasks/task-index.ts';
 import { type EndedTask, isTaskNote, type StoredTask, taskIn } from '../../../../../core/events/tasks/task-record.ts';
 import type { Seams } from '../../../shared/seams.ts';
+import { TASKS_PAUSED } from '../../base/handler/key-reads.ts';
 import type { MainServices } from '../../base/handler/main-calls.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
@@ -162,6 +163,7 @@ export class Tasks implements LeavingTasks {
     main.serve(CHECKPOINT, async ({ callId, text, kept }) => {
       await this.attempts.write(callId, { type: 'checkpoint', text, kept });
     });
+    main.serve(TASKS_PAUSED, () => this.isPaused);
     main.serve(WRITE, ({ callId, lines }) => this.attempts.write(callId, { type: 'chunks', lines }));
   }
 
