@@ -1,0 +1,74 @@
+/**
+ * The servers that an app may need, each on its own computer: a broker in place of Apache Kafka, and an ensemble in place of Apache
+ * ZooKeeper. Both are Threadkeeper's own ports, so the app reaches them with the real `kafka` propagator and the real client.
+ */
+
+import type { Library, World } from '../contracts.ts';
+import type { Computer, Thread } from '../machine/contracts.ts';
+
+type Ground = Omit<World, 'site' | 'auditor'>;
+
+export const PORTS = { broker: 9092, ensemble: 2181 } as const;
+export type BackendName = keyof typeof PORTS;
+
+const SETTINGS = {
+  broker: { clientPort: null, kafkaPort: PORTS.broker, kafkaAutoCreate: false, kafkaInitialRebalanceDelayMs: 0 },
+  ensemble: { clientPort: PORTS.ensemble },
+} as const satisfies Record<BackendName, object>;
+
+/** An idle server with the usual heartbeats would take most of a seed's time. */
+const HEARTBEAT = { heartbeatMs: 1000, heartbeatTimeoutMs: 10_000 };
+
+export class Backend {
+  /** `host:port` */
+  readonly address: string;
+  readonly #name: BackendName;
+  readonly #world: Ground;
+  readonly #computer: Computer;
+  /** Null while it is down, or starts. */
+  #thread: Thread | null = null;
+
+  constructor(name: BackendName, world: Ground) {
+    this.#name = name;
+    this.#world = world;
+    this.#computer = world.computer(name);
+    this.address = `${world.network.addressOf(this.#computer)}:${PORTS[name]}`;
+  }
+
+  async start(): Promise<void> {
+    const log = (level: string, text: string): void => this.#world.note(`${this.#name} ${level}: ${text}`);
+    const thread = this.#computer.spawn({ print: (text) => log('prints', text) });
+    const host = this.#world.network.addressOf(this.#computer);
+    const ensemble = { replicas: 1, dataDir: 'data', host, ...HEARTBEAT, ...SETTINGS[this.#name] };
+    await thread.load<Library['threadkeeper']>('runtime/app/index.js').start({ config: { ensemble }, log });
+    this.#thread = thread;
+  }
+
+  /** Resolves once it serves again. Does nothing if it is down already. */
+  async crash(how: 'kill' | 'power', downMs: number): Promise<void> {
+    const thread = this.#thread;
+    if (thread === null) return;
+    this.#thread = null;
+    if (how === 'kill') thread.kill();
+    else this.#computer.cutPower();
+    await this.#world.clock.sleep(downMs);
+    await this.start();
+  }
+}
+
+const started = new WeakMap<World['network'], Partial<Record<BackendName, Promise<Backend>>>>();
+
+/** Starts it on first use. */
+export function backendOf(world: Ground, name: BackendName): Promise<Backend> {
+  const backends = started.get(world.network) ?? {};
+  started.set(world.network, backends);
+  if (backends[name] !== undefined) return backends[name];
+  const backend = new Backend(name, world);
+  backends[name] = backend.start().then(() => backend);
+  return backends[name];
+}
+
+/** Undefined if this world has not needed it so far. */
+export function findBackend(world: Ground, name: BackendName): Promise<Backend> | undefined {
+  return started.get(world.network)?.[name];
+}
