@@ -2,10 +2,10 @@
 
 import { Prng } from '../simulation/prng.ts';
 import type { SiteKind, StepKinds } from './contracts.ts';
-import { WORK } from './counter.ts';
 import { FAULTS } from './faults.ts';
+import { WORK } from './work/index.ts';
 
-export { createAuditor } from './counter.ts';
+export { createAuditor } from './work/index.ts';
 
 export const STEP_KINDS: StepKinds = { ...WORK, ...FAULTS };
 

@@ -1,0 +1,467 @@
+/** Each rule of the world's auditor accepts a short history, and refuses it after one change. */
+
+import { assert, suite } from '../../support/suite.ts';
+import { audit, RULES } from '../../world/auditor/audit.ts';
+import type {
+  Attempt,
+  Call,
+  Calls,
+  Ending,
+  History,
+  Line,
+  Order,
+  Posting,
+  Run,
+  Span,
+  Survey,
+} from '../../world/auditor/history.ts';
+
+const key = 'acme/ada';
+const WORK = { waitMs: 0, mishap: 'none' } as const;
+const ORDER = { at: 'charge', isDeclined: false, approvalMs: null, child: 'shipping', childTimeoutMs: null } as const;
+
+/** `a` is an event, `a!` its timer, and `a:done` the outcome of its task. */
+function linesOf(text: string): Line[] {
+  return (text.match(/\S+/g) ?? []).map((word): Line => {
+    const [id = '', result] = word.split(/[:!]/);
+    if (word.includes('!')) return { type: 'timer', id, earlyMs: Number(result) };
+    return result === undefined ? { type: 'event', id } : { type: 'outcome', id, result };
+  });
+}
+
+function runOf(id: string, phase: string, more: Partial<Run> = {}): Run {
+  const [result, error] = phase === 'done' ? [{ id }] : [undefined, 'why'];
+  return { key, id, phase, isUndoing: false, result, error, ...more };
+}
+
+/** Writes a history in which one thing happens after another. */
+class Script {
+  readonly calls: Call[] = [];
+  readonly attempts: Attempt[] = [];
+  readonly surveys: Survey[] = [];
+  readonly troubles: Span[] = [];
+  readonly restores: History['restores'][number][] = [];
+  readonly jumpedMs = 0;
+  readonly trimmedSince = Infinity;
+  readonly onKafkaSince = Infinity;
+  hasSchedule = false;
+  hasConsumer = false;
+  #now = 0;
+
+  next(ms = 1): Span {
+    this.#now += ms + 1;
+    return { began: this.#now - ms, ended: this.#now };
+  }
+
+  call<Name extends keyof Calls>(name: Name, given: Calls[Name][0], more: Partial<Call<Name>> = {}): void {
+    this.calls.push({ name, given, pipeline: 'ledger', key, outcome: 'acknowledged', ...this.next(), ...more });
+  }
+
+  post(ids: string, more: Partial<Posting> = {}): void {
+    for (const id of ids) this.call('post', { ...WORK, id, ...more });
+  }
+
+  read(lines: string): void {
+    this.call('state', {}, { value: linesOf(lines) });
+  }
+
+  erase(more: Partial<Call<'erase'>> = {}): void {
+    this.call('erase', {}, { pipeline: null, value: { left: ['copies'], found: [] }, ...more });
+  }
+
+  start(id: string, more: Partial<Calls['start'][0]> = {}): void {
+    this.call('start', { ...WORK, id, ...more }, { pipeline: 'mail' });
+  }
+
+  order(id: string, more: Partial<Order> = {}): void {
+    this.call('start', { ...WORK, ...ORDER, id, ...more }, { pipeline: 'order' });
+  }
+
+  cancel(pipeline = 'mail'): void {
+    this.call('cancel', { undo: true, isSelective: false }, { pipeline });
+  }
+
+  get(value: Run | undefined, pipeline = 'mail'): void {
+    this.call('get', {}, { pipeline, value });
+  }
+
+  work(id: string, parts: string, more: Partial<Attempt> = {}): void {
+    const usual = { pipeline: 'ledger', key, id, token: undefined, process: 1, how: 'returned' } as const;
+    for (const part of parts.split(' ')) this.attempts.push({ ...usual, part, ...this.next(), ...more });
+  }
+
+  rest(more: Partial<Survey> = {}): void {
+    const nothing = { unfinished: [], ledger: {}, mirror: {}, letters: [], runs: {}, written: 0 };
+    this.surveys.push({ ...nothing, isRepaired: false, ...this.next(), ...more });
+  }
+
+  restWith(text: string, more: Partial<Survey> = {}): void {
+    const lines = linesOf(text);
+    const entries = lines.filter(({ type }) => type === 'event').map(({ id }) => id);
+    this.rest({ ledger: { [key]: { lines, listed: lines, entries } }, mirror: { [key]: lines }, ...more });
+  }
+
+  restWithRuns(runs: Record<string, Run>, mirror = '', more: Partial<Survey> = {}): void {
+    const views = Object.entries(runs).map(([pipeline, run]) => [pipeline, viewsOf(run)]);
+    this.rest({ runs: Object.fromEntries(views), mirror: { [key]: linesOf(mirror) }, ...more });
+  }
+}
+
+function viewsOf(run: Run, results: Record<string, Ending> = {}) {
+  return { got: [run], listed: [run], counts: { [run.phase]: 1 }, results };
+}
+
+const timer = { name: 'a', afterMs: 100 };
+const task = { name: 'a', work: WORK, eager: false };
+const letter = { pipeline: 'ledger', id: 'a', cause: 'broken' };
+
+type Case = (s: Script, isBroken: boolean) => void;
+
+/** By rule, and then by what goes wrong. */
+const CASES: Record<string, Record<string, Case>> = {
+  'only what was sent takes effect': {
+    'a refused event'(s, isBroken) {
+      s.call('post', { ...WORK, id: 'a' }, { outcome: isBroken ? 'refused' : 'unknown' });
+      s.read('a');
+    },
+    'an event from after the backup'(s, isBroken) {
+      s.post('a');
+      const backup = s.next();
+      s.post('b');
+      s.read('a b');
+      s.restores.push({ at: s.next().began, backup });
+      s.read(isBroken ? 'a b' : 'a');
+    },
+  },
+  'an event takes effect at most once': {
+    'a repeat beyond that of a seek'(s, isBroken) {
+      s.post('a');
+      s.call('seek', { to: 'start' });
+      s.post('b');
+      s.read(isBroken ? 'a a b b' : 'a a b');
+    },
+  },
+  'an acknowledged event takes effect, or is a dead letter': {
+    'a loss beside a cancelled event'(s, isBroken) {
+      s.post('ab');
+      s.call('drop', { id: 'a' });
+      s.restWith(isBroken ? '' : 'b');
+    },
+    'a loss after an erase'(s, isBroken) {
+      s.post('a');
+      s.erase();
+      s.post('b');
+      s.restWith(isBroken ? '' : 'b');
+    },
+    'a loss from before the backup'(s, isBroken) {
+      s.post('a');
+      s.restores.push({ backup: s.next(), at: s.next().began });
+      s.restWith(isBroken ? '' : 'a');
+    },
+  },
+  'only what keeps failing is a dead letter, and only until its redrive': {
+    'a sound event'(s, isBroken) {
+      s.post('a', { mishap: isBroken ? 'throws' : 'broken' });
+      s.restWith('', { letters: [letter] });
+    },
+    'a handled event'(s, isBroken) {
+      s.post('a', { mishap: 'broken' });
+      s.restWith('a', { letters: isBroken ? [letter] : [] });
+    },
+  },
+  'a key keeps its order': {
+    'a swap'(s, isBroken) {
+      s.post('ab');
+      s.read(isBroken ? 'b a' : 'a b');
+    },
+  },
+  'what a read has shown stays': {
+    'an older state'(s, isBroken) {
+      s.post('ab');
+      s.read('a b');
+      s.read(isBroken ? 'a' : 'a b');
+    },
+  },
+  'a reply has the state after its event': {
+    "another event's reply"(s, isBroken) {
+      s.post('a');
+      s.call('post', { ...WORK, id: 'b' }, { value: linesOf(isBroken ? 'a' : 'a b') });
+    },
+  },
+  'a cancelled event never starts': {
+    'an attempt'(s, isBroken) {
+      s.post('a');
+      s.call('drop', { id: undefined });
+      s.post('b');
+      s.work(isBroken ? 'a' : 'b', 'handle');
+    },
+  },
+  'a seek to the start repeats what was handled': {
+    'a seek without an effect'(s, isBroken) {
+      s.post('a');
+      s.read('a');
+      s.call('seek', { to: 'start' });
+      s.restWith(isBroken ? 'a' : 'a a');
+    },
+  },
+  'an emitted event arrives once, and in order': {
+    'a duplicate'(s, isBroken) {
+      s.post('a');
+      s.restWith('a', { mirror: { [key]: linesOf(isBroken ? 'a a' : 'a') } });
+    },
+  },
+  'stateOf, states and entries agree': {
+    'a missing entry'(s, isBroken) {
+      s.post('a');
+      s.restWith('a', {
+        ledger: { [key]: { lines: linesOf('a'), listed: linesOf('a'), entries: isBroken ? [] : ['a'] } },
+      });
+    },
+  },
+  'a timer fires once, unless it was replaced or cancelled': {
+    'a replaced timer'(s, isBroken) {
+      s.post('ab', { timer });
+      s.read(isBroken ? 'a b a!' : 'a b b!');
+    },
+    'a lost timer'(s, isBroken) {
+      s.post('a', { timer });
+      s.restWith(isBroken ? 'a' : 'a a!');
+    },
+  },
+  'a timer does not fire early': {
+    'an early one'(s, isBroken) {
+      s.post('a', { timer });
+      s.read(isBroken ? 'a a!5' : 'a a!');
+    },
+  },
+  'an event that was stored before a timer came due goes first': {
+    'an overtaken event'(s, isBroken) {
+      s.post('a', { timer });
+      s.next(isBroken ? 1 : 100);
+      s.post('b');
+      s.restWith('a a! b');
+    },
+  },
+  'a task has one outcome, which has a cause': {
+    'a second outcome'(s, isBroken) {
+      s.post('a', { task });
+      s.work('a', 'task');
+      s.read(isBroken ? 'a a:done a:done' : 'a a:done');
+    },
+    'an abort that nobody has asked for'(s, isBroken) {
+      s.post('a', { task });
+      s.post('b', { task: { ...task, name: isBroken ? 'b' : 'a', work: null } });
+      s.read('a b a:cancelled');
+    },
+  },
+  'what is committed never runs again': {
+    'an attempt after a read'(s, isBroken) {
+      s.post('a');
+      s.read(isBroken ? 'a' : '');
+      s.work('a', 'handle');
+    },
+  },
+  'a stream has each chunk once, and in order': {
+    'a repeat without a reset'(s, isBroken) {
+      const chunk = (type: string, data: unknown) => ({ id: `${data}`, task: 'a', type, data });
+      const reset = isBroken ? [] : [chunk('reset', '0')];
+      s.call('follow', {}, { value: [chunk('data', 0), chunk('data', 1), ...reset, chunk('data', 1)] });
+    },
+  },
+  'only what was started runs': {
+    'an unknown run'(s, isBroken) {
+      s.start('a');
+      s.get(runOf(isBroken ? 'b' : 'a', 'waiting'));
+    },
+  },
+  'get and result reflect each start that has resolved': {
+    'no run'(s, isBroken) {
+      s.start('a');
+      s.get(isBroken ? undefined : runOf('a', 'waiting'));
+    },
+    'the result of an earlier start'(s, isBroken) {
+      s.start('a');
+      s.start('b', { ifOpen: isBroken ? 'update' : 'ignore' });
+      s.call('result', {}, { pipeline: 'mail', value: { type: 'done', result: { id: 'a' } } });
+    },
+  },
+  'get reflects each cancel that has resolved': {
+    'an open run'(s, isBroken) {
+      s.start('a');
+      s.cancel();
+      s.get(runOf('a', 'running', { isUndoing: !isBroken }));
+    },
+  },
+  'the phase of a run has a cause': {
+    'done without an attempt'(s, isBroken) {
+      s.start('a');
+      s.work('a', 'run', { how: isBroken ? 'threw' : 'returned' });
+      s.get(runOf('a', 'done'));
+    },
+    'cancelled by an earlier cancel'(s, isBroken) {
+      s.cancel();
+      s.start('a');
+      if (!isBroken) s.cancel();
+      s.get(runOf('a', 'cancelled'));
+    },
+  },
+  'an ended run is final': {
+    'a failed job that runs without a retry'(s, isBroken) {
+      s.start('a', { mishap: 'fatal' });
+      s.get(runOf('a', 'failed'));
+      if (!isBroken) s.call('retry', {}, { pipeline: 'mail' });
+      s.get(runOf('a', 'running'));
+    },
+  },
+  'neither a run nor its child works after its end': {
+    "a child's step"(s, isBroken) {
+      s.order('a', { isDeclined: true });
+      s.get(runOf('a', isBroken ? 'failed' : 'suspended'), 'order');
+      s.work('a', 'book');
+    },
+  },
+  'after a cancel, nothing begins that had not begun': {
+    'a first attempt'(s, isBroken) {
+      s.start('a');
+      if (!isBroken) s.work('a', 'run', { how: 'threw' });
+      s.cancel();
+      s.work('a', 'run');
+    },
+  },
+  'a delayed job does not begin early': {
+    'an early one'(s, isBroken) {
+      s.start('a', { delayMs: 100 });
+      s.next(isBroken ? 50 : 100);
+      s.work('a', 'run');
+    },
+  },
+  'a job or a step keeps its id': {
+    'another id'(s, isBroken) {
+      s.work('a', 'run', { token: '1' });
+      s.work('a', 'run', { token: isBroken ? '2' : '1' });
+    },
+  },
+  'get, list, counts and result agree': {
+    'a wrong count'(s, isBroken) {
+      s.rest({ runs: { mail: { ...viewsOf(runOf('a', 'done')), counts: { done: 1, waiting: Number(isBroken) } } } });
+    },
+    'another result'(s, isBroken) {
+      s.rest({
+        runs: { mail: viewsOf(runOf('a', 'done'), { [key]: { type: 'done', result: { id: isBroken ? 'b' : 'a' } } }) },
+      });
+    },
+  },
+  'a schedule goes on': {
+    'no job after a fault'(s, isBroken) {
+      s.hasSchedule = true;
+      s.work('a', 'run', { pipeline: 'tick' });
+      if (isBroken) s.troubles.push(s.next());
+      s.rest();
+    },
+  },
+  'steps, children and undos run one after another': {
+    "a child's undo after its parent's": (s, isBroken) => s.work('a', isBroken ? 'refund unpack' : 'unpack refund'),
+  },
+  'a failed or cancelled run is undone, and no other': {
+    'a step that stays'(s, isBroken) {
+      s.order('a');
+      s.work('a', isBroken ? 'charge pack refund' : 'charge pack unpack refund');
+      s.restWithRuns({ order: runOf('a', 'cancelled') });
+    },
+  },
+  'a child has ended when its parent has': {
+    'a held child'(s, isBroken) {
+      s.order('a', { mishap: 'broken' });
+      s.restWithRuns({ order: runOf('a', 'cancelled'), shipping: runOf('a', isBroken ? 'held' : 'cancelled') });
+    },
+  },
+  'a wait gets an event that came in time, and no other': {
+    'a missed event'(s, isBroken) {
+      s.order('a', { approvalMs: 100 });
+      s.call('approve', {}, { pipeline: 'order' });
+      s.restWithRuns({ order: runOf('a', 'done', { result: { id: 'a', isApproved: !isBroken } }) }, 'acall aemit');
+    },
+  },
+  'a call or an emit of a run takes effect once': {
+    'a second call'(s, isBroken) {
+      s.order('a');
+      s.restWithRuns({ order: runOf('a', 'done') }, isBroken ? 'acall acall aemit' : 'acall aemit');
+    },
+  },
+  'what is erased stays erased': {
+    'a run that is back'(s, isBroken) {
+      s.start('a');
+      s.erase(isBroken ? { key: 'acme/', isPrefix: true } : { key: 'acme/' });
+      s.get(runOf('a', 'waiting'));
+    },
+  },
+  'no file has what is erased, unless the result says so': {
+    'a file': (s, isBroken) => s.erase({ value: { left: [isBroken ? 'copies' : 'file'], found: ['a'] } }),
+  },
+  'a paused pipeline begins no new work': {
+    'an event'(s, isBroken) {
+      s.call('pause', { only: isBroken ? undefined : 'tasks' });
+      s.post('a');
+      s.work('a', 'handle');
+    },
+  },
+  'a key runs one event or job at a time': {
+    'a timer beside an event'(s, isBroken) {
+      s.work('a', 'handle', { ended: 100 });
+      s.work('b', isBroken ? 'timer' : 'task');
+    },
+  },
+  'a tenant keeps to its limit': {
+    'a second job'(s, isBroken) {
+      s.work('a', 'run', { pipeline: 'report', ended: 100 });
+      s.work('b', 'run', { pipeline: 'report', key: isBroken ? 'acme/bob' : 'zeta/cy' });
+    },
+  },
+  'a consumer gets each event, in the order of its key': {
+    'an event after a failed one'(s, isBroken) {
+      s.post('ab');
+      s.work('a', 'consume', { how: isBroken ? 'threw' : 'returned' });
+      s.work('b', 'consume');
+    },
+    'a missed event'(s, isBroken) {
+      s.hasConsumer = true;
+      s.post('a');
+      if (!isBroken) s.work('a', 'consume');
+      s.restWith('a');
+    },
+  },
+  'a consumer repeats an event only after a fault': {
+    'a repeat'(s, isBroken) {
+      s.work('a', 'consume');
+      if (!isBroken) s.troubles.push(s.next());
+      s.work('a', 'consume');
+    },
+  },
+  'a read writes nothing': { 'a write': (s, isBroken) => s.rest({ written: Number(isBroken) }) },
+  'once the faults end, all work ends or says why it is held': {
+    'work that waits': (s, isBroken) => s.rest({ unfinished: isBroken ? ['mail has 1 waiting'] : [] }),
+    'a hold after the repair'(s, isBroken) {
+      s.order('a', { mishap: 'broken' });
+      s.restWithRuns({ order: runOf('a', 'held') }, '', { isRepaired: isBroken });
+    },
+  },
+};
+
+function rulesBrokenBy(write: Case, isBroken: boolean): string[] {
+  const script = new Script();
+  write(script, isBroken);
+  return [...new Set([...audit(script)].map(({ rule }) => rule))];
+}
+
+const auditor = suite('world/auditor');
+
+auditor('has a case for each rule', () => assert.equal(Object.keys(CASES), Object.keys(RULES)));
+
+for (const [rule, cases] of Object.entries(CASES))
+  for (const [name, write] of Object.entries(cases))
+    auditor(`${rule}: finds ${name}`, () => {
+      assert.equal(rulesBrokenBy(write, false), []);
+      assert.equal(rulesBrokenBy(write, true), [rule]);
+    });
+
+auditor.run();

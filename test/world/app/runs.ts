@@ -1,0 +1,109 @@
+/** The app's jobs and workflows. An order is charged, may wait for an approval, hands over to a child, and is undone if it fails. */
+
+import type { LiveContext, StepCall } from 'threadkeeper/workflow';
+import { CHUNKS, type Order, type OrderPart, type Result, TENANT_SLOTS, type Work } from '../auditor/history.ts';
+import { RETRY, TIMEOUT_MS, writeChunks } from './outside.ts';
+import type { Parts } from './program.ts';
+
+export const SCHEDULE_MS = 20_000;
+const PICKUP_MS = 2000;
+
+export function defineQueue({ host, perform, has, settings, named }: Parts, pipeline: 'mail' | 'report') {
+  return host.library.workflow.defineJob({
+    ...named(pipeline),
+    concurrency: settings.concurrency,
+    ...(pipeline === 'report' && { limits: { perTenant: { concurrent: TENANT_SLOTS } } }),
+    timeoutMs: TIMEOUT_MS,
+    retry: RETRY,
+    async run({ data }, context): Promise<Result> {
+      // The casts in this file are safe: only this app starts its runs.
+      const work = data as Work;
+      const { key, signal, id: token } = context;
+      const write = () => writeChunks(host, { count: CHUNKS, waitMs: work.waitMs }, context);
+      await perform(work, { pipeline, key, part: 'run', signal, token }, has('follow') ? write : undefined);
+      return { id: work.id };
+    },
+  });
+}
+
+export function defineTick({ host, perform, named }: Parts) {
+  return host.library.workflow.defineJob({
+    ...named('tick'),
+    schedule: `*/${SCHEDULE_MS / 1000} * * * * *`,
+    async run({ id }, { key, signal, id: token }): Promise<Result> {
+      await perform({ id, waitMs: 1500, mishap: 'none' }, { pipeline: 'tick', key, part: 'run', signal, token });
+      return { id };
+    },
+  });
+}
+
+/** @returns the action of a step or an undo */
+function actionOf({ perform }: Parts, run: { pipeline: string; key: string; order: Order }, part: OrderPart) {
+  const { order, ...where } = run;
+  const work = order.at === part ? order : { ...order, mishap: 'none' as const };
+  return ({ id, signal }: StepCall) => perform(work, { ...where, part, signal, token: id });
+}
+
+export function defineLabel(parts: Parts) {
+  return parts.host.library.workflow.defineJob({
+    ...parts.named('label'),
+    timeoutMs: TIMEOUT_MS,
+    retry: RETRY,
+    async run({ data }, context): Promise<Result> {
+      const order = data as Order;
+      await actionOf(parts, { pipeline: 'label', key: context.key, order }, 'label')(context);
+      return { id: order.id };
+    },
+  });
+}
+
+export function defineShipping(parts: Parts) {
+  return parts.host.library.workflow.defineWorkflow({
+    ...parts.named('shipping'),
+    version: 1,
+    retry: { ...RETRY, timeoutMs: TIMEOUT_MS },
+    async run({ data }, { key, step, sleep }): Promise<Result> {
+      const order = data as Order;
+      const action = (part: OrderPart) => actionOf(parts, { pipeline: 'shipping', key, order }, part);
+      await step('pack', action('pack'), { undo: (_, call) => action('unpack')(call) });
+      await sleep('pickup', PICKUP_MS);
+      await step('book', action('book'));
+      return { id: order.id };
+    },
+  });
+}
+
+async function isApprovedWithin(ms: number, { race, waitFor, sleep }: LiveContext): Promise<boolean> {
+  const { winner } = await race({ approved: () => waitFor('approved'), late: () => sleep('deadline', ms) });
+  return winner === 'approved';
+}
+
+export function defineOrder(parts: Parts) {
+  const { library, release } = parts.host;
+  const children = { shipping: defineShipping(parts), label: defineLabel(parts) };
+  return library.workflow.defineWorkflow({
+    ...parts.named('order'),
+    version: Math.min(release.version, 2),
+    ...parts.settings.turns,
+    concurrency: parts.settings.concurrency,
+    retry: { ...RETRY, timeoutMs: TIMEOUT_MS },
+    async run({ data }, context): Promise<Result> {
+      const { key, version, step, child, call, emit } = context;
+      const order = data as Order;
+      const action = (part: OrderPart) => actionOf(parts, { pipeline: 'order', key, order }, part);
+      await step('charge', action('charge'), { undo: (_, undoing) => action('refund')(undoing) });
+      if (release.version >= 2 && version >= 2) await step('check', action('check'));
+      const isApproved = order.approvalMs !== null && (await isApprovedWithin(order.approvalMs, context));
+      if (order.child !== null)
+        await child('ship', children[order.child], order, {
+          timeoutMs: order.childTimeoutMs ?? undefined,
+          undo: (_, undoing) => action('recall')(undoing),
+        });
+      await call('invoice', 'mirror', { type: 'invoiced', partitionkey: key, data: `${order.id}call` });
+      emit('announce', 'mirror', { type: 'announced', partitionkey: key, data: `${order.id}emit` });
+      await step('finish', action('finish'));
+      if (order.isDeclined) throw new library.plugin.NonRetryableError('declined');
+      return { id: order.id, isApproved };
+    },
+  });
+}

@@ -1,0 +1,25 @@
+/**
+ * The auditor: a function from a history to the promises that it breaks. It sees only public calls and the app's own code, and imports
+ * nothing from outside this folder. Each rule excuses only what the manual allows, and only for the work that an operation has touched.
+ */
+
+import type { History, Rules } from './history.ts';
+import { LEDGER_RULES } from './ledger.ts';
+import { OPERATION_RULES } from './operations.ts';
+import { ORDER_RULES } from './orders.ts';
+import { RUN_RULES } from './runs.ts';
+import { timelinesOf } from './timelines.ts';
+import { TIMER_AND_TASK_RULES } from './timers-and-tasks.ts';
+
+export const RULES: Rules = {
+  ...LEDGER_RULES,
+  ...TIMER_AND_TASK_RULES,
+  ...RUN_RULES,
+  ...ORDER_RULES,
+  ...OPERATION_RULES,
+};
+
+export function* audit(history: History): Iterable<{ readonly rule: string; readonly detail: string }> {
+  for (const timeline of timelinesOf(history))
+    for (const [rule, check] of Object.entries(RULES)) for (const detail of check(timeline)) yield { rule, detail };
+}

@@ -1,0 +1,239 @@
+/**
+ * All that the auditor knows: the public calls of a story with their responses, and what the app's own code saw.
+ *
+ * Times are milliseconds of the world's clock, which never jumps. No two are equal, so they also give the order.
+ */
+
+export interface Span {
+  readonly began: number;
+  readonly ended: number;
+}
+
+/** What goes wrong with a piece of work. `broken` and `fatal` last until an operator has fixed them. */
+export type Mishap = 'none' | 'throws' | 'unavailable' | 'later' | 'hangs' | 'broken' | 'fatal';
+
+/** Its `id` is unique in a story, and no part of another id. */
+export type Work = { readonly id: string; readonly waitMs: number; readonly mishap: Mishap };
+
+/** An event for the ledger. It may also set a timer or start a task, or end one with null. */
+export type Posting = Work & {
+  readonly timer?: { readonly name: string; readonly afterMs: number | null };
+  readonly task?: { readonly name: string; readonly work: Omit<Work, 'id'> | null; readonly eager: boolean };
+};
+
+/** The steps and undos of an order and its child, in the only order in which they may run. */
+export const ORDER_PARTS = [
+  'charge',
+  'check',
+  'pack',
+  'book',
+  'label',
+  'finish',
+  'recall',
+  'unpack',
+  'refund',
+] as const;
+export type OrderPart = (typeof ORDER_PARTS)[number];
+
+/** The data of a workflow's start. Its `mishap` strikes the part `at`, and each part takes `waitMs`. */
+export type Order = Work & {
+  readonly at: OrderPart;
+  /** Its last step throws a `NonRetryableError`, so that the others are undone. */
+  readonly isDeclined: boolean;
+  readonly approvalMs: number | null;
+  readonly child: 'shipping' | 'label' | null;
+  readonly childTimeoutMs: number | null;
+};
+
+/** A key's state is the list of all that its handler has committed, so one read shows its whole past. */
+export type Line =
+  | { readonly type: 'event'; readonly id: string }
+  | { readonly type: 'timer'; readonly id: string; readonly earlyMs: number }
+  | { readonly type: 'outcome'; readonly id: string; readonly result: string };
+
+/** Every task and job writes the numbers below this to its stream. */
+export const CHUNKS = 3;
+
+export interface Chunk {
+  readonly id: string;
+  readonly task: string | null;
+  readonly type: string;
+  readonly data: unknown;
+}
+
+export type Result = { readonly id: string; readonly isApproved?: boolean };
+
+export interface Run {
+  readonly key: string;
+  /** Of the work that has started it. */
+  readonly id: string;
+  readonly phase: string;
+  readonly isUndoing: boolean;
+  readonly result: Result | undefined;
+  readonly error: string | undefined;
+}
+
+/** What `result` has resolved or rejected with. */
+export type Ending =
+  | { readonly type: 'done'; readonly result: Result }
+  | { readonly type: 'failed' | 'cancelled' | 'timeout' | 'no-run' };
+
+type Nothing = Record<never, never>;
+
+/** For each call: what it was given, and what it responds. */
+export interface Calls {
+  /** A `publish`, or a `request` with its reply. */
+  post: [Posting, readonly Line[] | undefined];
+  state: [Nothing, readonly Line[]];
+  /** `runtime.cancel` */
+  drop: [{ readonly id: string | undefined }, unknown];
+  seek: [{ readonly to: 'start' | 'end' }, unknown];
+  redrive: [Nothing, unknown];
+  pause: [{ readonly only: 'tasks' | undefined }, unknown];
+  resume: [Nothing, unknown];
+  /** `left` has the kinds of the result's `left`, and `found` the ids of erased work that a file still had. */
+  erase: [Nothing, { readonly left: readonly string[]; readonly found: readonly string[] }];
+  /** A subscription to `consume`. */
+  consume: [Nothing, unknown];
+  follow: [Nothing, readonly Chunk[]];
+  start: [Work & Partial<Order> & { readonly delayMs?: number; readonly ifOpen?: string }, unknown];
+  approve: [Nothing, unknown];
+  cancel: [{ readonly undo: boolean; readonly isSelective: boolean }, unknown];
+  retry: [Nothing, unknown];
+  get: [Nothing, Run | undefined];
+  list: [Nothing, readonly Run[]];
+  result: [Nothing, Ending];
+}
+
+export interface Target {
+  /** Its first name. Null: all pipelines. */
+  readonly pipeline: string | null;
+  readonly key: string;
+  readonly isPrefix?: boolean;
+}
+
+/** A call whose outcome is `unknown` has `ended` once it can no longer take effect. */
+export interface Call<Name extends keyof Calls = keyof Calls> extends Span, Target {
+  readonly name: Name;
+  readonly given: Calls[Name][0];
+  readonly outcome: 'acknowledged' | 'refused' | 'unknown';
+  readonly value?: Calls[Name][1] | undefined;
+}
+
+export type Acknowledged<Name extends keyof Calls> = Call<Name> & { readonly value: Calls[Name][1] };
+
+/** One call of a function of the app. It has also `ended` once its signal is aborted, or its process is gone. */
+export interface Attempt extends Span {
+  readonly pipeline: string;
+  readonly key: string;
+  readonly id: string;
+  /** `handle`, `timer`, `task`, `consume`, `run`, or an `OrderPart`. */
+  readonly part: string;
+  /** The id that the product offers as an idempotency key. */
+  readonly token: string | undefined;
+  readonly process: number;
+  readonly how: 'open' | 'returned' | 'threw' | 'aborted' | 'killed';
+  /** It ran during a backup that was restored later, so the restored data may not know of it. */
+  readonly isDoubtful?: boolean;
+}
+
+/** What reads show once nothing runs any more. */
+export interface Survey extends Span {
+  /** Whether all mishaps were fixed, and all that had failed was retried. */
+  readonly isRepaired: boolean;
+  /** What had not ended when the wait for it gave up. */
+  readonly unfinished: readonly string[];
+  /** By key: what `stateOf`, `states` and `entries` have. */
+  readonly ledger: Readonly<Record<string, LedgerViews>>;
+  readonly mirror: Readonly<Record<string, readonly Line[]>>;
+  readonly letters: readonly { readonly pipeline: string; readonly id: string; readonly cause: string }[];
+  readonly runs: Readonly<Record<string, RunViews>>;
+  /** How much was written during these reads. */
+  readonly written: number;
+}
+
+export interface LedgerViews {
+  readonly lines: readonly Line[];
+  readonly listed: readonly Line[];
+  readonly entries: readonly string[];
+}
+
+export interface RunViews {
+  readonly got: readonly Run[];
+  readonly listed: readonly Run[];
+  readonly counts: Readonly<Record<string, number>>;
+  readonly results: Readonly<Record<string, Ending>>;
+}
+
+export interface History {
+  readonly calls: readonly Call[];
+  readonly attempts: readonly Attempt[];
+  readonly surveys: readonly Survey[];
+  /** Faults, the ends of processes, and moves: times in which work may be repeated. */
+  readonly troubles: readonly Span[];
+  readonly restores: readonly { readonly at: number; readonly backup: Span }[];
+  /** The sum of all jumps of wall clocks, in either direction. */
+  readonly jumpedMs: number;
+  /** Since when topics may have lost handled events. */
+  readonly trimmedSince: number;
+  /** Since when the topics are on Kafka. */
+  readonly onKafkaSince: number;
+  readonly hasSchedule: boolean;
+  readonly hasConsumer: boolean;
+}
+
+/** How many jobs of one tenant run at once in a process, in the pipeline `report`. */
+export const TENANT_SLOTS = 1;
+
+/** Each check yields a sentence for each case that breaks its rule. */
+export type Rules = Readonly<Record<string, (history: History) => Iterable<string>>>;
+
+export function isBefore(first: Span, second: Span): boolean {
+  return first.ended < second.began;
+}
+
+export function overlap(one: Span, other: Span): boolean {
+  return !isBefore(one, other) && !isBefore(other, one);
+}
+
+/** Whether `call` may have taken effect after `first`, and before `last`. */
+export function mayBeBetween(first: Span, call: Span, last: Span): boolean {
+  return !isBefore(call, first) && !isBefore(last, call);
+}
+
+export function covers(call: Target, { pipeline, key }: Partial<Target>): boolean {
+  if (pipeline !== undefined && call.pipeline !== null && call.pipeline !== pipeline) return false;
+  return key === undefined || (call.isPrefix ? key.startsWith(call.key) : key === call.key);
+}
+
+/** The calls that may have taken effect on a pipeline or a key. */
+export function possible<Name extends keyof Calls>(history: History, name: Name, on: Partial<Target> = {}) {
+  return history.calls.filter(
+    (call): call is Call<Name> => call.name === name && call.outcome !== 'refused' && covers(call, on),
+  );
+}
+
+export function acknowledged<Name extends keyof Calls>(history: History, name: Name, on: Partial<Target> = {}) {
+  return possible(history, name, on).filter((call): call is Acknowledged<Name> => call.outcome === 'acknowledged');
+}
+
+/** Whether an erase may have removed what `call` had stored, by the end of `read`. */
+export function mayBeErased(history: History, call: Span & Target, read: Span): boolean {
+  return possible(history, 'erase', call).some((erase) => mayBeBetween(call, erase, read));
+}
+
+export function isLasting({ mishap }: Pick<Work, 'mishap'>): boolean {
+  return mishap === 'broken' || mishap === 'fatal';
+}
+
+export function at(time: number): Span {
+  return { began: time, ended: time };
+}
+
+export function nameOf({ pipeline, key }: Target): string {
+  return `${pipeline} ${key}`;
+}
+
+export function timeOf({ began }: Span): string {
+  return `at ${began.toFixed(1)} ms`;
+}

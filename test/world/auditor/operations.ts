@@ -1,0 +1,163 @@
+/** What the manual promises for all kinds of work: of erasing, pauses, limits, consumers and reads, and that all work ends. */
+
+import {
+  type Attempt,
+  acknowledged,
+  type Call,
+  covers,
+  type History,
+  isBefore,
+  isLasting,
+  mayBeBetween,
+  mayBeErased,
+  overlap,
+  possible,
+  type Rules,
+  type Span,
+  TENANT_SLOTS,
+  timeOf,
+} from './history.ts';
+import { postsOf, readsOf, replaysOf } from './ledger.ts';
+import { hasEnded, seenRunsOf, startOf } from './runs.ts';
+
+function causeOf(history: History, id: string): Call<'post' | 'start'> | undefined {
+  return postsOf(history).get(id) ?? startOf(history, id);
+}
+
+/** Wherever the id of a piece of work has shown up. */
+function sightingsOf(history: History): (Span & { readonly key: string; readonly id: string; readonly as: string })[] {
+  const mirrored = history.surveys.flatMap((survey) =>
+    Object.entries(survey.mirror).map(([key, lines]) => ({ ...survey, key, lines })),
+  );
+  const letters = history.surveys.flatMap((survey) =>
+    survey.letters.map(({ id }) => ({ ...survey, id, key: causeOf(history, id)?.key ?? '', as: 'a dead letter' })),
+  );
+  // A consumer may have read ahead.
+  const attempts = history.attempts.map((attempt) => {
+    const subscriptions = possible(history, 'consume').filter(
+      (one) => attempt.part === 'consume' && overlap(one, attempt),
+    );
+    return { ...attempt, began: Math.min(attempt.began, ...subscriptions.map(({ began }) => began)), as: attempt.part };
+  });
+  return [
+    ...[...readsOf(history), ...mirrored].flatMap((read) => read.lines.map(({ id }) => ({ ...read, id, as: 'state' }))),
+    ...seenRunsOf(history).map((seen) => ({ ...seen, as: 'a run' })),
+    ...letters,
+    ...attempts,
+  ];
+}
+
+/** The pairs of attempts that ran at once in one process. */
+function* concurrent(attempts: readonly Attempt[]): Iterable<readonly [Attempt, Attempt[]]> {
+  for (const one of attempts)
+    yield [
+      one,
+      attempts.filter(({ process, began, ended }) => process === one.process && began < one.began && ended > one.began),
+    ];
+}
+
+function tenantOf({ key }: Attempt): string {
+  return key.slice(0, key.indexOf('/') + 1);
+}
+
+function consumedIn({ attempts }: History): Attempt[] {
+  return attempts.filter(({ part }) => part === 'consume');
+}
+
+export const OPERATION_RULES: Rules = {
+  *'what is erased stays erased'(history) {
+    const sightings = sightingsOf(history);
+    for (const erase of acknowledged(history, 'erase'))
+      for (const seen of sightings.filter(({ key, began }) => covers(erase, { key }) && began > erase.ended)) {
+        const cause = causeOf(history, seen.id);
+        if (cause === undefined || !covers(erase, cause) || !isBefore(cause, erase)) continue;
+        // Kafka keeps the records, for a consumer or a seek.
+        const isReadAgain = seen.as === 'consume' || replaysOf(history, cause, seen).length > 0;
+        if (!(erase.value.left.includes('external') && isReadAgain))
+          yield `${seen.id} of ${seen.key} is back as ${seen.as} ${timeOf(seen)}, after the erase ${timeOf(erase)}`;
+      }
+  },
+
+  *'no file has what is erased, unless the result says so'(history) {
+    for (const erase of acknowledged(history, 'erase'))
+      if (erase.value.found.length > 0 && erase.value.left.every((kind) => kind === 'copies'))
+        yield `after the erase of ${erase.key} ${timeOf(erase)}: ${erase.value.found.join(', ')}`;
+  },
+
+  *'a paused pipeline begins no new work'(history) {
+    for (const pause of acknowledged(history, 'pause'))
+      for (const attempt of history.attempts.filter((one) => covers(pause, one) && one.part !== 'consume')) {
+        if (pause.given.only === 'tasks' && (attempt.part === 'handle' || attempt.part === 'timer')) continue;
+        const cause = causeOf(history, attempt.id);
+        const calls = [...possible(history, 'resume', attempt), ...possible(history, 'pause', attempt)];
+        const mayHaveEnded = calls.some(
+          (call) =>
+            !('only' in call.given && call.given.only === pause.given.only) && mayBeBetween(pause, call, attempt),
+        );
+        if (cause !== undefined && isBefore(pause, cause) && !mayHaveEnded)
+          yield `${attempt.part} of ${attempt.id} began ${timeOf(attempt)}, in the pause ${timeOf(pause)}`;
+      }
+  },
+
+  *'a key runs one event or job at a time'({ attempts }) {
+    const serial = attempts.filter(({ part }) => ['handle', 'timer', 'run', 'consume'].includes(part));
+    const queueOf = ({ pipeline, key, part }: Attempt): string => `${pipeline} ${key} ${part === 'consume'}`;
+    for (const [one, running] of concurrent(serial))
+      for (const other of running.filter((attempt) => queueOf(attempt) === queueOf(one)))
+        yield `${one.part} of ${one.id} began ${timeOf(one)}, while ${other.part} of ${other.id} ran`;
+  },
+
+  *'a tenant keeps to its limit'({ attempts }) {
+    for (const [one, running] of concurrent(attempts.filter(({ pipeline }) => pipeline === 'report')))
+      if (running.filter((other) => tenantOf(other) === tenantOf(one)).length >= TENANT_SLOTS)
+        yield `${one.id} began ${timeOf(one)}, beside ${running.map(({ id }) => id).join(', ')}`;
+  },
+
+  *'a consumer gets each event, in the order of its key'(history) {
+    const done = consumedIn(history).filter(({ how }) => how === 'returned');
+    const posts = [...postsOf(history).values()].filter(({ outcome }) => outcome === 'acknowledged');
+    // Retention waits only for a group that exists.
+    const isKept = (post: Span): boolean =>
+      history.trimmedSince === Infinity ||
+      done.some((one) => one.ended + 60_000 < Math.max(post.began, history.trimmedSince));
+    for (const post of posts.filter(isKept)) {
+      const first = done.find(({ id }) => id === post.given.id);
+      const laterIds = posts.filter((one) => one.key === post.key && isBefore(post, one)).map(({ given }) => given.id);
+      const early = consumedIn(history).find((one) => laterIds.includes(one.id) && !(first && isBefore(first, one)));
+      const missedBy = early ?? (first === undefined && history.hasConsumer ? history.surveys.at(-1) : undefined);
+      if (missedBy !== undefined && !mayBeErased(history, post, missedBy))
+        yield `the consumer had not finished ${post.given.id} ${timeOf(missedBy)}`;
+    }
+  },
+
+  *'a consumer repeats an event only after a fault'(history) {
+    for (const again of consumedIn(history)) {
+      const last = consumedIn(history).findLast((one) => one.id === again.id && isBefore(one, again));
+      const isRepeatedRequest = possible(history, 'post').filter(({ given }) => given.id === again.id).length > 1;
+      if (last?.how !== 'returned' || isRepeatedRequest) continue;
+      const post = postsOf(history).get(again.id) ?? last;
+      if (!history.troubles.some((trouble) => mayBeBetween(post, trouble, again)))
+        yield `${again.id} was finished ${timeOf(last)}, and came again ${timeOf(again)}`;
+    }
+  },
+
+  *'a read writes nothing'({ surveys }) {
+    for (const survey of surveys)
+      if (survey.written > 0) yield `the reads ${timeOf(survey)} wrote ${survey.written} bytes`;
+  },
+
+  *'once the faults end, all work ends or says why it is held'(history) {
+    for (const survey of history.surveys) {
+      yield* survey.unfinished;
+      for (const [pipeline, { got }] of Object.entries(survey.runs))
+        for (const run of got) {
+          const { given } = startOf(history, run.id) ?? {};
+          const isStuck =
+            run.phase === 'held' || (run.phase === 'failed' && !['order', 'shipping', 'label'].includes(pipeline));
+          const mayBeStuck = !survey.isRepaired && given !== undefined && isLasting(given);
+          if (isStuck && !mayBeStuck) yield `${pipeline} ${run.key} is ${run.phase} ${timeOf(survey)}: ${run.error}`;
+          if (!isStuck && !hasEnded(run) && !mayBeStuck) yield `${pipeline} ${run.key} is still ${run.phase}`;
+        }
+    }
+  },
+};

@@ -1,0 +1,98 @@
+/** What the manual promises of a workflow's steps, undos, children, waits, calls and emits (docs/workflows.md). */
+
+import {
+  type Attempt,
+  acknowledged,
+  type Call,
+  type History,
+  mayBeErased,
+  ORDER_PARTS,
+  possible,
+  type Rules,
+  type Run,
+  type Survey,
+  timeOf,
+} from './history.ts';
+import { eventsIn } from './ledger.ts';
+import { hasEnded, startOf } from './runs.ts';
+
+/** One of these has to reverse each part. A child that has finished is recalled, and any other undoes itself. */
+const UNDOS = { charge: ['refund'], pack: ['unpack', 'recall'] };
+
+function rankOf({ part }: Attempt): number {
+  return (ORDER_PARTS as readonly string[]).indexOf(part);
+}
+
+interface Surveyed extends Run {
+  readonly survey: Survey;
+  readonly start: Call<'start'>;
+  readonly attempts: readonly Attempt[];
+}
+
+/** The orders at rest that no erase has touched. */
+function* ordersOf(history: History): Iterable<Surveyed> {
+  for (const survey of history.surveys)
+    for (const run of survey.runs.order?.got ?? []) {
+      const start = startOf(history, run.id);
+      if (start === undefined || mayBeErased(history, start, survey)) continue;
+      yield { ...run, survey, start, attempts: history.attempts.filter(({ id }) => id === run.id) };
+    }
+}
+
+function hasReturned(attempts: readonly Attempt[], parts: readonly string[]): boolean {
+  return attempts.some(({ part, how }) => parts.includes(part) && how === 'returned');
+}
+
+export const ORDER_RULES: Rules = {
+  *'steps, children and undos run one after another'({ attempts }) {
+    const parts = attempts.filter((attempt) => rankOf(attempt) >= 0);
+    for (const later of parts.filter(({ isDoubtful }) => !isDoubtful))
+      for (const earlier of parts.filter((one) => one.id === later.id && rankOf(one) < rankOf(later)))
+        if (earlier.ended > later.began)
+          yield `${earlier.part} of ${later.id} ${timeOf(earlier)} ran after ${later.part} had begun ${timeOf(later)}`;
+  },
+
+  *'a failed or cancelled run is undone, and no other'(history) {
+    for (const { id, phase, attempts, start } of ordersOf(history)) {
+      const certain = attempts.filter(({ isDoubtful }) => !isDoubtful);
+      const stops = possible(history, 'cancel').filter(({ given }) => !given.undo);
+      const mayBeSpared = stops.some(({ key, isPrefix }) => (isPrefix ? start.key.startsWith(key) : key === start.key));
+      for (const [part, undos] of Object.entries(UNDOS)) {
+        if (phase === 'done' && certain.some((one) => undos.includes(one.part)))
+          yield `${id} is done, and ${part} was undone`;
+        if ((phase !== 'failed' && phase !== 'cancelled') || mayBeSpared) continue;
+        if (hasReturned(certain, [part]) && !hasReturned(attempts, undos)) yield `${id} is ${phase}, and ${part} stays`;
+      }
+    }
+  },
+
+  *'a child has ended when its parent has'(history) {
+    for (const parent of ordersOf(history))
+      for (const child of ['shipping', 'label'].flatMap((name) => parent.survey.runs[name]?.got ?? []))
+        if (child.id === parent.id && hasEnded(parent) && !hasEnded(child))
+          yield `${parent.key} is ${parent.phase}, and ${child.key} is ${child.phase}`;
+  },
+
+  *'a wait gets an event that came in time, and no other'(history) {
+    for (const { id, result, start, attempts } of ordersOf(history)) {
+      if (result === undefined || start.given.approvalMs === null) continue;
+      // The wait begins after the charge.
+      const [charge = start] = attempts;
+      const deadline = charge.began + (start.given.approvalMs ?? 0) - history.jumpedMs - 1;
+      const isInTime = acknowledged(history, 'approve', start).some(
+        (sent) => sent.ended < deadline && !mayBeErased(history, sent, charge),
+      );
+      if (isInTime && !result.isApproved) yield `${id} has missed its approval`;
+      if (result.isApproved && possible(history, 'approve', start).length === 0) yield `nobody has approved ${id}`;
+    }
+  },
+
+  *'a call or an emit of a run takes effect once'(history) {
+    for (const { id, key, phase, survey, attempts } of ordersOf(history)) {
+      const arrived = eventsIn(survey.mirror[key] ?? []).join();
+      const hasPassed = phase === 'done' || attempts.some(({ part, isDoubtful }) => part === 'finish' && !isDoubtful);
+      const allowed = [`${id}call,${id}emit`, ...(hasPassed ? [] : ['', `${id}call`])];
+      if (!allowed.includes(arrived)) yield `${id} is ${phase}, and the mirror has [${arrived}]`;
+    }
+  },
+};

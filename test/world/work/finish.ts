@@ -1,0 +1,215 @@
+/**
+ * The end of a story. The faults are over, so all work has to come to rest, and reads have to agree. Then an operator fixes every
+ * mishap and retries what has failed, and all work has to end.
+ */
+
+import { pipelinesOf, type Shop, VERSION_MAX } from '../app/program.ts';
+import { SCHEDULE_MS } from '../app/runs.ts';
+import { acknowledged, type Line, possible, type RunViews, type Survey } from '../auditor/history.ts';
+import { Violation } from '../contracts.ts';
+import { consume } from './consumer.ts';
+import { all, awaitEnding, getRun, listRuns, readLines } from './reads.ts';
+import type { Recorder } from './recorder.ts';
+
+/** A caller needs up to ten minutes to notice that its request has vanished. */
+const PATIENCE_MS = 15 * 60_000;
+/** A group waits for the session of a dead member. */
+const CONSUMER_PATIENCE_MS = 60_000;
+const POLL_MS = 2000;
+const HANDLERS = ['ledger', 'mirror'];
+/** The files of all topics but the schedule's, which never rests. */
+const TOPIC_FILES = /\/events\/(?!@|tick|__)[^/]+\/.*\.log$/;
+
+export async function finish(recorder: Recorder): Promise<void> {
+  const { site, mix } = recorder.world;
+  // An older release holds the runs of a newer one, and lacks its jobs.
+  if (site.services.some(({ running }) => running?.host.release.version !== VERSION_MAX)) {
+    site.release = { ...site.release, version: VERSION_MAX };
+    for (const service of site.services) await service.restart('stop');
+  }
+  for (const pipeline of new Set(possible(recorder.history, 'pause').map((call) => String(call.pipeline))))
+    await recorder.insist(0, { name: 'resume', pipeline, key: '', isPrefix: true, given: {} }, ({ app, nameOf }) =>
+      app.resume(nameOf(pipeline)),
+    );
+  let stopConsuming = (): void => {};
+  const consuming =
+    mix.kinds.includes('consume') && consume(recorder, 0, 10, new Promise((resolve) => (stopConsuming = resolve)));
+  await waitForSchedule(recorder);
+  await survey(recorder, false);
+  recorder.outside.repairAll();
+  await retryAll(recorder);
+  await survey(recorder, true);
+  stopConsuming();
+  await consuming;
+}
+
+/** Without faults, every call has to resolve. */
+async function ask<Value>(recorder: Recorder, via: number, act: (shop: Shop) => Promise<Value>): Promise<Value> {
+  const outcome = await recorder.reach(via, act);
+  if (outcome?.type === 'returned') return outcome.value;
+  throw new Violation(
+    'once the faults end, calls succeed',
+    outcome?.type === 'threw' ? String(outcome.error) : 'no process',
+  );
+}
+
+function restingPipelines({ world }: Recorder): string[] {
+  return pipelinesOf(world.mix).filter((pipeline) => pipeline !== 'tick');
+}
+
+async function waitUntil({ world }: Recorder, ms: number, isOver: () => boolean | Promise<boolean>): Promise<void> {
+  const began = world.clock.nowMs;
+  while (!(await isOver()) && world.clock.nowMs < began + ms)
+    await world.clock.sleep(Math.max(POLL_MS, (world.clock.nowMs - began) / 10));
+}
+
+async function waitForSchedule(recorder: Recorder): Promise<void> {
+  const { hasSchedule, jumpedMs, attempts } = recorder.history;
+  const since = recorder.stamp();
+  const hasTicked = () => attempts.some(({ pipeline, began }) => pipeline === 'tick' && began > since);
+  if (hasSchedule) await waitUntil(recorder, 4 * SCHEDULE_MS + jumpedMs, hasTicked);
+}
+
+async function retryAll(recorder: Recorder): Promise<void> {
+  for (const pipeline of restingPipelines(recorder).filter((one) => !['mirror', 'shipping', 'label'].includes(one))) {
+    const everything = { pipeline, key: '', isPrefix: true, given: {} };
+    if (pipeline === 'ledger')
+      await recorder.call(0, { name: 'redrive', ...everything }, ({ app, nameOf }) => app.redrive(nameOf(pipeline)));
+    else await recorder.call(0, { name: 'retry', ...everything }, (shop) => retryStuck(shop, pipeline));
+  }
+  // A retry of a parent continues its child. Only the child of an erased parent needs its own.
+  if (possible(recorder.history, 'erase').length > 0)
+    for (const pipeline of restingPipelines(recorder).filter((one) => one === 'shipping' || one === 'label'))
+      await ask(recorder, 0, (shop) => retryStuck(shop, pipeline));
+}
+
+export function retryStuck(shop: Shop, pipeline: string): Promise<number> {
+  return shop.runs(pipeline).retry({ phase: pipeline === 'order' || pipeline === 'shipping' ? 'held' : 'failed' });
+}
+
+/** What `status` and `list` show as waiting or running. */
+async function unfinishedIn(shop: Shop, pipeline: string): Promise<string[]> {
+  const { work, timers, tasks, stall } = await shop.app.statusOf(shop.nameOf(pipeline));
+  const isHandler = HANDLERS.includes(pipeline);
+  const counts = [
+    work.waiting,
+    work.delayed,
+    work.running,
+    work.uncountedPartitions,
+    tasks?.ended,
+    isHandler && timers,
+  ];
+  const runs = isHandler ? [] : await listRuns(shop, pipeline);
+  return [
+    ...(counts.some(Boolean) || stall ? [`${pipeline} has ${JSON.stringify({ work, timers, tasks, stall })}`] : []),
+    ...runs
+      .filter(({ phase }) => !['held', 'done', 'failed', 'cancelled'].includes(phase))
+      .map(({ key, phase }) => `${pipeline} ${key} is ${phase}`),
+  ];
+}
+
+async function unfinishedWork(recorder: Recorder): Promise<string[]> {
+  const found: string[] = [];
+  // Each process counts its own timers.
+  for (const via of recorder.world.site.services.keys())
+    for (const pipeline of restingPipelines(recorder))
+      found.push(...(await ask(recorder, via, (shop) => unfinishedIn(shop, pipeline))));
+  return found;
+}
+
+function isConsumerBehind({ history, world }: Recorder): boolean {
+  const consumed = history.attempts.filter(({ part }) => part === 'consume');
+  const lacks = (id: string) => !consumed.some((one) => one.id === id && one.how === 'returned');
+  const last = Math.max(...consumed.map(({ ended }) => ended), possible(history, 'consume').at(-1)?.began ?? 0);
+  const isMissing = history.hasConsumer && acknowledged(history, 'post').some(({ given }) => lacks(given.id));
+  return isMissing && world.clock.nowMs < last + CONSUMER_PATIENCE_MS;
+}
+
+/** Reads everything between two looks that find no work, with no call of the app in between. */
+async function survey(recorder: Recorder, isRepaired: boolean): Promise<void> {
+  const { attempts, jumpedMs } = recorder.history;
+  const activity = () => attempts.filter(({ pipeline }) => pipeline !== 'tick').length;
+  let unfinished: string[] = [];
+  let quietAt = -1;
+  await waitUntil(recorder, PATIENCE_MS + jumpedMs, async () => {
+    const [before, now] = [quietAt, activity()];
+    unfinished = await unfinishedWork(recorder);
+    quietAt = unfinished.length === 0 && !isConsumerBehind(recorder) ? now : -1;
+    return quietAt >= 0 && before === activity();
+  });
+  let views = await readAll(recorder);
+  // Upkeep may write at the same time, but not three times in a row.
+  for (let again = 0; again < 2 && views.written > 0; again += 1) views = await readAll(recorder);
+  recorder.surveys.push({ ...views, isRepaired, unfinished });
+  recorder.world.note(`at rest: ${JSON.stringify(recorder.surveys.at(-1))}`);
+}
+
+async function readAll(recorder: Recorder): Promise<Omit<Survey, 'isRepaired' | 'unfinished'>> {
+  const pipelines = restingPipelines(recorder);
+  const [began, writtenBefore] = [recorder.stamp(), await writtenSoFar(recorder)];
+  const runs: Record<string, RunViews> = {};
+  for (const pipeline of pipelines.filter((one) => !HANDLERS.includes(one)))
+    runs[pipeline] = await readRuns(recorder, pipeline);
+  const ledger = pipelines.includes('ledger') ? await readLedger(recorder) : {};
+  const mirror = pipelines.includes('mirror') ? await ask(recorder, 1, (shop) => listStates(shop, 'mirror')) : {};
+  const letters = (await ask(recorder, 1, ({ app }) => app.deadLetters())).map(({ topic, event, cause }) => ({
+    pipeline: topic,
+    id: Object(Object(event).data).id ?? JSON.stringify(event),
+    cause: cause.message,
+  }));
+  const written = (await writtenSoFar(recorder)) - writtenBefore;
+  return { began, ended: recorder.stamp(), runs, ledger, mirror, letters, written };
+}
+
+/** The bytes of local topics, and the events of any. */
+async function writtenSoFar(recorder: Recorder): Promise<number> {
+  let sum = 0;
+  for (const [via, { computer }] of recorder.world.site.services.entries()) {
+    const { topics } = await ask(recorder, via, async ({ app }) => (await app.status()).pipelines);
+    sum += computer.disk.writtenBytes(TOPIC_FILES);
+    for (const { name, published } of topics) if (!name.startsWith('tick')) sum += published;
+  }
+  return sum;
+}
+
+async function listStates({ app, nameOf }: Shop, pipeline: string): Promise<Record<string, readonly Line[]>> {
+  const keys = await all(app.states<Line[]>(nameOf(pipeline)));
+  return Object.fromEntries(keys.map(({ key, state }) => [key, state ?? []]));
+}
+
+/** Those that a story has used, also in a timeline that is lost, and those that a list has. */
+function keysOf({ calls }: Recorder, pipeline: string, listed: readonly string[]): string[] {
+  const used = calls.filter((call) => call.pipeline === pipeline && (call.name === 'post' || call.name === 'start'));
+  return [...new Set([...used.map(({ key }) => key), ...listed])].sort();
+}
+
+async function readLedger(recorder: Recorder): Promise<Survey['ledger']> {
+  const pipeline = 'ledger';
+  const listed = await ask(recorder, 1, (shop) => listStates(shop, pipeline));
+  const views: Record<string, Survey['ledger'][string]> = {};
+  for (const key of keysOf(recorder, pipeline, Object.keys(listed))) {
+    const lines = await ask(recorder, 0, (shop) => readLines(shop, pipeline, key));
+    await recorder.call(1, { name: 'state', pipeline, key, given: {} }, (shop) => readLines(shop, pipeline, key));
+    const entries = await ask(recorder, 0, ({ app, nameOf }) => all(app.entries<string>(nameOf(pipeline), key)));
+    views[key] = { lines, listed: listed[key] ?? [], entries: entries.map(({ value }) => value) };
+  }
+  return views;
+}
+
+async function readRuns(recorder: Recorder, pipeline: string): Promise<RunViews> {
+  const listed = await ask(recorder, 1, (shop) => listRuns(shop, pipeline));
+  const counts = await ask(recorder, 0, (shop) => shop.runs(pipeline).counts({ by: 'phase' }));
+  const got: RunViews['got'][number][] = [];
+  const results: Record<string, RunViews['results'][string]> = {};
+  for (const key of keysOf(
+    recorder,
+    pipeline,
+    listed.map((run) => run.key),
+  )) {
+    const run = await ask(recorder, 0, (shop) => getRun(shop, pipeline, key));
+    await recorder.call(1, { name: 'get', pipeline, key, given: {} }, (shop) => getRun(shop, pipeline, key));
+    if (run !== undefined) got.push(run);
+    results[key] = await ask(recorder, 1, (shop) => awaitEnding(shop, pipeline, key, 0));
+  }
+  return { got, listed, counts, results };
+}

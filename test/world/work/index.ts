@@ -1,0 +1,22 @@
+/** The steps of a story that are public calls, and the auditor that judges them. */
+
+import { audit } from '../auditor/audit.ts';
+import { type Auditor, type StepKinds, Violation, type World } from '../contracts.ts';
+import { finish } from './finish.ts';
+import { OPERATION_STEPS } from './operation-steps.ts';
+import { Recorder } from './recorder.ts';
+import { WORK_STEPS } from './work-steps.ts';
+
+export const WORK: StepKinds = { ...WORK_STEPS, ...OPERATION_STEPS };
+
+class RecordingAuditor extends Recorder implements Auditor {
+  async finish(): Promise<void> {
+    await finish(this);
+    const [finding] = audit(this.history);
+    if (finding !== undefined) throw new Violation(finding.rule, finding.detail);
+  }
+}
+
+export function createAuditor(world: Omit<World, 'auditor'>): Auditor {
+  return new RecordingAuditor(world);
+}

@@ -1,0 +1,146 @@
+/** The operations that are public calls. Most end with a read, which has to reflect them. */
+
+import { acknowledged, covers, type Target } from '../auditor/history.ts';
+import { timelinesOf } from '../auditor/timelines.ts';
+import type { Host, StepKinds } from '../contracts.ts';
+import { retryStuck } from './finish.ts';
+import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './picks.ts';
+import type { Recorder } from './recorder.ts';
+import { read } from './work-steps.ts';
+
+const EVERY_KEY = { key: '', isPrefix: true };
+const DATA_DIRECTORY = '/world/app/data/';
+
+/** The ids that an erase has to remove from every file. A child's key is not its parent's, so only a prefix covers it. */
+function idsUnder({ history }: Recorder, erase: Target): string[] {
+  const timeline = timelinesOf(history).at(-1) ?? history;
+  return [...acknowledged(timeline, 'post'), ...acknowledged(timeline, 'start')]
+    .filter((call) => covers(erase, call) && (erase.isPrefix || !('child' in call.given && call.given.child)))
+    .map(({ given }) => given.id);
+}
+
+function filesWith({ thread }: Host, ids: readonly string[]): string[] {
+  return ids.flatMap((id) =>
+    thread.computer.disk
+      .find(id)
+      .filter((path) => path.startsWith(DATA_DIRECTORY))
+      .map((path) => `${id} is in ${path}`),
+  );
+}
+
+export const OPERATION_STEPS: StepKinds = {
+  pause: callStep({
+    type: 'operation',
+    pick: (chance, mix) => ({
+      pipeline: pickPipeline(chance, mix, ['ledger', 'mirror', 'mail', 'order', 'shipping', 'label']),
+      isTasksOnly: chance.chance(0.4),
+      forMs: chance.pick([100, 3000, 10_000, 40_000]),
+    }),
+    async play({ pipeline, isTasksOnly, forMs }, recorder, via) {
+      const only = isTasksOnly ? 'tasks' : undefined;
+      await recorder.call(via, { name: 'pause', pipeline, ...EVERY_KEY, given: { only } }, ({ app, nameOf }) =>
+        app.pause(nameOf(pipeline), { only }),
+      );
+      await recorder.world.clock.sleep(forMs);
+      await recorder.insist(via + 1, { name: 'resume', pipeline, ...EVERY_KEY, given: {} }, ({ app, nameOf }) =>
+        app.resume(nameOf(pipeline)),
+      );
+    },
+  }),
+
+  cancel: callStep({
+    type: 'operation',
+    weight: 3,
+    pick: (chance, mix) => ({
+      pipeline: pickPipeline(chance, mix, ['ledger', ...QUEUES]),
+      ago: pickRecent(chance),
+      isOneEvent: chance.chance(0.5),
+      undo: chance.chance(0.85),
+    }),
+    async play({ pipeline, ago, isOneEvent, undo }, recorder, via) {
+      const key = recentKey(recorder, pipeline, ago);
+      if (pipeline === 'ledger') {
+        const id = isOneEvent ? acknowledged(recorder.history, 'post', { key }).at(-1)?.given.id : undefined;
+        await recorder.call(via, { name: 'drop', pipeline, key, given: { id } }, ({ app, nameOf }) =>
+          app.cancel(nameOf(pipeline), id === undefined ? { key } : { key, id }),
+        );
+      } else
+        await recorder.call(via, { name: 'cancel', pipeline, key, given: { undo, isSelective: false } }, (shop) =>
+          shop.runs(pipeline).cancel(key, { undo }),
+        );
+      await read(recorder, via + 1, pipeline, key);
+    },
+  }),
+
+  /** All runs of a tenant, or those that are not in a step. It may also cancel children. */
+  'cancel-many': callStep({
+    type: 'operation',
+    weight: 0.5,
+    pick: (chance, mix) => ({
+      pipeline: pickPipeline(chance, mix, [...QUEUES, 'shipping', 'label']),
+      keepRunning: chance.chance(0.3),
+    }),
+    play({ pipeline, keepRunning }, recorder, via) {
+      const given = { undo: true, isSelective: keepRunning };
+      return recorder.call(via, { name: 'cancel', pipeline, key: 'acme/', isPrefix: true, given }, (shop) =>
+        shop.runs(pipeline).cancel({ prefix: 'acme/', keepRunning }),
+      );
+    },
+  }),
+
+  retry: callStep({
+    type: 'operation',
+    pick: (chance, mix) => ({
+      pipeline: pickPipeline(chance, mix, [...QUEUES, 'shipping', 'label']),
+      repairs: chance.chance(0.7),
+    }),
+    play({ pipeline, repairs }, recorder, via) {
+      if (repairs) recorder.outside.repair();
+      return recorder.call(via, { name: 'retry', pipeline, ...EVERY_KEY, given: {} }, (shop) =>
+        retryStuck(shop, pipeline),
+      );
+    },
+  }),
+
+  redrive: callStep({
+    type: 'operation',
+    pick: (chance) => ({ pipeline: 'ledger', repairs: chance.chance(0.7) }),
+    play({ pipeline, repairs }, recorder, via) {
+      if (repairs) recorder.outside.repair();
+      return recorder.call(via, { name: 'redrive', pipeline, ...EVERY_KEY, given: {} }, ({ app, nameOf }) =>
+        app.redrive(nameOf(pipeline)),
+      );
+    },
+  }),
+
+  /** On Kafka, only its own tools can seek. */
+  seek: callStep({
+    type: 'operation',
+    weight: 0.5,
+    sites: ['log'],
+    pick: (chance) => ({ pipeline: 'ledger', to: chance.pick(['start', 'start', 'end'] as const) }),
+    play: ({ pipeline, to }, recorder, via) =>
+      recorder.call(via, { name: 'seek', pipeline, ...EVERY_KEY, given: { to } }, ({ ask, nameOf }) =>
+        ask('events.seek', { topic: pipeline, group: nameOf(pipeline), to }),
+      ),
+  }),
+
+  erase: callStep({
+    type: 'operation',
+    pick: (chance, mix) => ({
+      pipeline: pickPipeline(chance, mix, ['ledger', ...QUEUES]),
+      ago: pickRecent(chance),
+      tenant: chance.chance(0.4) ? chance.pick(KEYS).replace(/\/.*/, '/') : null,
+    }),
+    async play({ pipeline, ago, tenant }, recorder, via) {
+      const key = recentKey(recorder, pipeline, ago);
+      const target = { pipeline: null, key: tenant ?? key, isPrefix: tenant !== null };
+      await recorder.insist(via, { name: 'erase', ...target, given: {} }, async ({ app }, host) => {
+        const ids = idsUnder(recorder, target);
+        const { left } = await app.erase(tenant === null ? key : { prefix: tenant });
+        return { left: left.map(({ kind }) => kind), found: filesWith(host, ids) };
+      });
+      await read(recorder, via + 1, pipeline, key);
+    },
+  }),
+};

@@ -1,0 +1,39 @@
+/** The reads of the public API, with their responses in the auditor's terms. */
+
+import type { WorkflowRun } from 'threadkeeper/workflow';
+import type { Shop } from '../app/program.ts';
+import type { Ending, Line, Result, Run } from '../auditor/history.ts';
+
+export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
+
+export async function readLines({ app, nameOf }: Shop, pipeline: string, key: string): Promise<readonly Line[]> {
+  return (await app.stateOf<Line[]>(nameOf(pipeline), key)) ?? [];
+}
+
+function runOf(key: string, { event, phase, undoing, result, error }: WorkflowRun<Result>): Run {
+  return { key, id: Object(event?.data).id, phase: String(phase), isUndoing: undoing !== undefined, result, error };
+}
+
+export async function getRun(shop: Shop, pipeline: string, key: string): Promise<Run | undefined> {
+  const run = await shop.runs(pipeline).get(key);
+  return run && runOf(key, run);
+}
+
+export async function listRuns(shop: Shop, pipeline: string): Promise<Run[]> {
+  return (await all(shop.runs(pipeline).list())).map(({ key, run }) => runOf(key, run));
+}
+
+export async function awaitEnding(shop: Shop, pipeline: string, key: string, timeoutMs: number): Promise<Ending> {
+  try {
+    return { type: 'done', result: await shop.runs(pipeline).result(key, { timeoutMs }) };
+  } catch (error) {
+    const { reason, message } = Object(error);
+    if (['failed', 'cancelled', 'timeout'].includes(reason)) return { type: reason };
+    if (/has no run/.test(message)) return { type: 'no-run' };
+    throw error;
+  }
+}

@@ -1,0 +1,160 @@
+/** Makes the public calls of a story, and keeps the history that the auditor reads. */
+
+import { Outside, type Perform } from '../app/outside.ts';
+import { defineShop, type Shop } from '../app/program.ts';
+import type { Call, Calls, History, Span, Survey, Target } from '../auditor/history.ts';
+import type { Host, News, Outcome, Running, World } from '../contracts.ts';
+
+/** How long a command may still be on its way after its caller has given up. An event may wait for any time. */
+const IN_FLIGHT_MS = 60_000;
+const EVENTS: readonly (keyof Calls)[] = ['post', 'start', 'approve', 'cancel', 'retry', 'erase'];
+const TRIES = { count: 30, everyMs: 2000 };
+
+export interface Request<Name extends keyof Calls> extends Target {
+  readonly name: Name;
+  readonly given: Calls[Name][0];
+}
+
+type Act<Value> = (shop: Shop, host: Host) => Promise<Value>;
+
+export class Recorder {
+  readonly world: Omit<World, 'auditor'>;
+  readonly outside: Outside;
+  readonly calls: Call[] = [];
+  readonly surveys: Survey[] = [];
+  readonly #performs = new WeakMap<Host, Perform>();
+  readonly #troubles: (Span & { readonly kind: string })[] = [];
+  readonly #backups = new Map<number, Span>();
+  readonly #restores: History['restores'][number][] = [];
+  readonly #since = { trimmedSince: Infinity, onKafkaSince: Infinity };
+  #jumpedMs = 0;
+  #lastStamp = 0;
+  #ids = 0;
+
+  constructor(world: Omit<World, 'auditor'>) {
+    this.world = world;
+    this.outside = new Outside(
+      () => this.stamp(),
+      (text) => world.note(text),
+    );
+    if (world.mix.site !== 'log') this.#since.onKafkaSince = 0;
+  }
+
+  get history(): History {
+    const { kinds } = this.world.mix;
+    return {
+      ...this.#since,
+      calls: this.calls,
+      attempts: this.outside.attempts,
+      surveys: this.surveys,
+      troubles: this.#troubles,
+      restores: this.#restores,
+      jumpedMs: this.#jumpedMs,
+      hasSchedule: kinds.includes('schedule'),
+      hasConsumer: kinds.includes('consume'),
+    };
+  }
+
+  /** The world's time, but never twice the same. */
+  stamp(): number {
+    this.#lastStamp = Math.max(this.world.clock.nowMs, this.#lastStamp + 1e-6);
+    return this.#lastStamp;
+  }
+
+  newId(): string {
+    return `=w${++this.#ids}=`;
+  }
+
+  program(host: Host): Shop {
+    return defineShop(host, this.world.mix, this.performIn(host));
+  }
+
+  performIn(host: Host): Perform {
+    const perform = this.#performs.get(host) ?? this.outside.connect(host);
+    this.#performs.set(host, perform);
+    return perform;
+  }
+
+  hear(news: News): void {
+    const now = this.stamp();
+    switch (news.type) {
+      case 'fault':
+        return void this.#troubles.push({ kind: news.kind, began: now, ended: Infinity });
+      case 'healed': {
+        const open = this.#troubles.find(({ kind, ended }) => kind === news.kind && ended === Infinity);
+        return void Object.assign(open ?? {}, { ended: now });
+      }
+      case 'ended':
+        return void (news.how === 'killed' && this.#troubles.push({ kind: 'kill', began: now, ended: now }));
+      case 'clock':
+        this.#jumpedMs += Math.abs(news.byMs);
+        return;
+      case 'backup-begins':
+      case 'backup-ends':
+        return void this.#backups.set(news.backup, { began: now, ...this.#backups.get(news.backup), ended: now });
+      case 'restored':
+        return void this.#restores.push({
+          at: now,
+          backup: this.#backups.get(news.backup) ?? { began: 0, ended: now },
+        });
+      case 'retention':
+        this.#since.trimmedSince = Math.min(this.#since.trimmedSince, now);
+        return;
+      case 'moved':
+        this.#since.onKafkaSince = Math.min(this.#since.onKafkaSince, now);
+        return;
+      default:
+    }
+  }
+
+  /** Calls without a record. @param via  picks the process. @returns undefined if that is down */
+  async reach<Value>(via: number, act: Act<Value>): Promise<Outcome<Value> | undefined> {
+    const { services } = this.world.site;
+    // Every program of this world comes from `program`.
+    const running = services[via % services.length]?.running as Running<Shop> | null | undefined;
+    return await running?.call((shop) => act(shop, running.host));
+  }
+
+  async call<Name extends keyof Calls>(
+    via: number,
+    request: Request<Name>,
+    act: Act<Calls[Name][1]>,
+  ): Promise<Call<Name>> {
+    const { name, pipeline, key, given } = request;
+    const text = `${name} ${pipeline ?? 'all'} ${key}${request.isPrefix ? '*' : ''}`;
+    const call: Call<Name> = { ...request, began: this.stamp(), ended: Infinity, outcome: 'unknown' };
+    this.calls.push(call);
+    this.world.note(`call ${text} ${JSON.stringify(given)}`);
+    const outcome = await this.reach(via, act);
+    const now = this.stamp();
+    if (outcome?.type === 'returned') {
+      const value = outcome.value === undefined ? undefined : JSON.parse(JSON.stringify(outcome.value));
+      Object.assign(call, { outcome: 'acknowledged', ended: now, value });
+    } else if (outcome === undefined || (outcome.type === 'threw' && isRefusal(outcome.error) && name !== 'erase'))
+      Object.assign(call, { outcome: 'refused', ended: now });
+    else if (!EVENTS.includes(name)) Object.assign(call, { ended: now + IN_FLIGHT_MS });
+    const detail = outcome?.type === 'threw' ? String(outcome.error) : (JSON.stringify(call.value) ?? '');
+    this.world.note(`${call.outcome}: ${text} ${'id' in given ? given.id : ''} ${detail}`);
+    return call;
+  }
+
+  /** Repeats a call until it resolves, as an operator would. Its earlier tries are then over too. */
+  async insist<Name extends keyof Calls>(via: number, request: Request<Name>, act: Act<Calls[Name][1]>): Promise<void> {
+    const tries: Call<Name>[] = [];
+    while (tries.length < TRIES.count) {
+      const call = await this.call(via + tries.length, request, act);
+      if (call.outcome === 'acknowledged') {
+        for (const one of tries) Object.assign(one, { ended: Math.min(one.ended, call.ended) });
+        return;
+      }
+      tries.push(call);
+      await this.world.clock.sleep(TRIES.everyMs);
+    }
+  }
+}
+
+/** Whether the error says that the call has had no effect. */
+function isRefusal(error: unknown): boolean {
+  const { code, applied } = Object(error);
+  return code === 'DISK_FULL' || applied === 'no';
+}
