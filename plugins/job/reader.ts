@@ -7,8 +7,8 @@ import type { RunPhase, WorkflowRun } from '../runs/run-state.ts';
 import { apply } from './apply.ts';
 import { commandOf, startOf } from './inputs.ts';
 import { loadViewed } from './load.ts';
-import { isRetried } from './phases.ts';
-import { type JobRecord, TASKS } from './record.ts';
+import { isRetried, takes } from './phases.ts';
+import { type JobRecord, labelsOf, TASKS } from './record.ts';
 import { outcomeOf } from './replies.ts';
 import { knowsAllStarts, latestRun, runOfStart } from './starts.ts';
 import type { Rules } from './turn.ts';
@@ -30,6 +30,15 @@ export function readerOf(rules: Rules): RunReader {
       // The start was dropped on its way, for example by `runtime.cancel`. The key's job belongs to another one.
       if (wanted === undefined && record && start && knowsAllStarts(record)) return lostOutcome(0);
       return outcomeOf(record, wanted) ?? wanted ?? (record === undefined ? 0 : latestRun(record));
+    },
+    listed(key) {
+      const record = committedRecord(rules, key);
+      if (record === undefined) return undefined;
+      const can = (command: 'retry' | 'cancel') => record.job !== undefined && takes(record.job.phase, command);
+      return {
+        labels: labelsOf(record),
+        actions: { canRetry: can('retry'), canCancel: can('cancel'), canSkipUndo: false },
+      };
     },
   };
 }

@@ -5,7 +5,7 @@ import { hasEnded, labelOf, type RunPhase, type StepRecord, type WorkflowRun } f
 /** Begins the name of an undo in `steps`. */
 export const UNDO_OF = 'the undo of ';
 const NAMES_MAX = 20;
-const ERROR_CHARS_MAX = 300;
+export const ERROR_CHARS_MAX = 300;
 
 /** The response to the query `position`. */
 export interface RunPosition {

@@ -3,11 +3,12 @@
  * yet, so a response reflects them although nothing is handled or written. A `RunReader` knows how a job or a workflow is stored.
  */
 
-import type { CloudEvent, CurrentKey, Delivery, Reading, StateView } from '../../core/hooks/index.ts';
+import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
 import { COMMANDS, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
-import { positionOf } from './position.ts';
+import { positionOf, type RunPosition } from './position.ts';
+import { type RunActions, type RunRow, rowOf } from './run-row.ts';
 import { hasEnded, idOf, type RunChange, type RunPhase, type WorkflowRun } from './run-state.ts';
 
 /** Identifies a start. */
@@ -26,10 +27,18 @@ export interface RunReader {
   current(key: CurrentKey, events: readonly Delivery[]): WorkflowRun | undefined;
   /** From what is committed. A start that the key may have forgotten counts as its latest. @returns only the number of a replaced run */
   outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
+  /** From what is committed. Undefined if the key's state is not a run. */
+  listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
+}
+
+/** The response to the query `listing`. */
+export interface Listing {
+  readonly row: RunRow;
+  readonly position?: RunPosition | undefined;
 }
 
 export type RunQuery =
-  | { readonly type: 'run' | 'phase' | 'position' | 'cancel' }
+  | { readonly type: 'run' | 'phase' | 'position' | 'listing' | 'cancel' }
   | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
   | { readonly type: 'changes'; readonly since?: Progress };
 
@@ -47,9 +56,12 @@ interface Progress {
   readonly attempts: Readonly<Record<string, number>>;
 }
 
-/** The members of a view that let a handle read. */
-export function readsOf(reader: RunReader): Required<Pick<StateView, 'read' | 'statusOf' | 'stopsTasks'>> {
+/** The members of a view that let a handle read. `showsRuns` tells the web page that it can send these queries. */
+export function readsOf(
+  reader: RunReader,
+): Required<Pick<StateView, 'read' | 'statusOf' | 'stopsTasks'>> & { showsRuns: true } {
   return {
+    showsRuns: true,
     read: (key, query) => read(reader, key, propertiesOf(query) as RunQuery),
     statusOf: (key) => reader.current(key, eventsOf(key))?.status,
     stopsTasks: (event) => isCancel(reader, event),
@@ -66,6 +78,8 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
     }
     case 'position':
       return { value: positionOf(reader.current(key, eventsOf(key))) };
+    case 'listing':
+      return { value: listingOf(reader, key) };
     case 'result':
       return readResult(reader, key, query.wanted);
     case 'cancel': {
@@ -80,6 +94,12 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
     default:
       throw new RangeError(`a job or a workflow has no query ${JSON.stringify(propertiesOf(query).type)}`);
   }
+}
+
+function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
+  const listed = reader.listed(key);
+  const run = listed && reader.current(key, []);
+  return listed && { row: rowOf(key.key, run, listed.labels, listed.actions), position: positionOf(run) };
 }
 
 /** The first read picks the run, and later ones stay with it, whatever is started meanwhile. */

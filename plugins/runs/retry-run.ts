@@ -4,6 +4,7 @@ import type { LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
 import { phaseOfRun, takes } from '../job/phases.ts';
 import { propertiesOf } from './errors.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
+import { isUnknownCall } from './run-queries.ts';
 
 /**
  * Continues a held run with today's code, or a failed job. Its steps get new attempts, with the same ids and checkpoints. Without a
@@ -22,6 +23,8 @@ export async function retryRun(
       key: string,
       change: { timers: Record<string, TimerSetting>; labels?: LabelSettings },
     ): Promise<unknown>;
+    /** @internal */
+    commandRun?(pipeline: string, key: string, command: 'retry'): Promise<boolean>;
   },
   pipeline: string,
   key: string,
@@ -36,6 +39,18 @@ export async function retryRun(
     );
   if (version === undefined && status !== 'failed' && (status !== 'running' || error === undefined))
     throw new RangeError(`the run of ${where} is ${status}: you can only retry a failed run`);
+  const hasActed = await runtime.commandRun?.(pipeline, key, 'retry').catch((error: unknown) => {
+    if (!isUnknownCall(error)) throw error;
+  });
+  // Another caller may have retried it meanwhile.
+  if (
+    hasActed === false &&
+    propertiesOf(await runtime.stateOf(pipeline, key)).status === status &&
+    status !== 'running'
+  )
+    throw new RangeError(`the run of ${where} is ${status}, and takes no retry`);
+  if (hasActed !== undefined) return;
+  // A hand-written runtime lacks the command, and so does an older worker during a deploy.
   const labels = status === 'running' ? {} : { labels: { workflow, status: 'running' } };
   await runtime.setState(pipeline, key, { timers: { retry: { afterMs: 0 } }, ...labels });
 }

@@ -59,6 +59,7 @@ interface Peeking {
   peek$(pipeline: string, key: string, query: RunQuery): Observable<unknown>;
   peekChanges$(pipeline: string, query: RunQuery): Observable<unknown>;
   deadLetters(pipeline: string): Promise<readonly Letter[]> | readonly Letter[];
+  status(): unknown;
 }
 
 interface Letter {
@@ -168,6 +169,12 @@ export class RunQueries {
     );
   }
 
+  /** Whether work waits for a pipeline of this name, which the worker does not have yet, or no longer has. */
+  async isAwaited(): Promise<boolean> {
+    const { leftBehind } = propertiesOf(await this.#peeking?.status());
+    return Array.isArray(leftBehind) && leftBehind.some(({ pipeline }) => pipeline === this.pipeline);
+  }
+
   /** Why the key's last event of this type is a dead letter; undefined if it has none. */
   async refusalOf(key: string, type: string): Promise<string | undefined> {
     const isStart = ({ event }: Letter): boolean =>
@@ -235,6 +242,6 @@ function started(run: WorkflowRun | undefined): WorkflowRun | undefined {
   return run?.status === 'not-started' ? undefined : run;
 }
 
-function isUnknownCall(error: unknown): boolean {
+export function isUnknownCall(error: unknown): boolean {
   return propertiesOf(propertiesOf(error).cause).code === 'UNKNOWN_REQUEST';
 }

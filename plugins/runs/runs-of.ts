@@ -139,20 +139,21 @@ export class Runs<Data = unknown, Result = unknown> {
       workflowifopen: ifOpen,
     };
     const attributes = Object.fromEntries(Object.entries(more).filter(([, value]) => value !== undefined));
-    const stored = this.#store({ ...eventOf(key, type, data), ...attributes });
+    const stored = this.#store(this.#startTopic, { ...eventOf(key, type, data), ...attributes });
     if (options.key !== undefined) this.#noteStoring(key, stored);
     await stored;
     return { key };
   }
 
-  async #store(start: EventInit): Promise<void> {
+  /** @param mayAwait  whether the event may wait for a worker that nobody has seen yet */
+  async #store(topic: TopicRef, event: EventInit, mayAwait?: () => Promise<boolean>): Promise<void> {
     try {
-      await this.#runtime.publish(this.#startTopic, start);
+      await this.#runtime.publish(topic, event);
     } catch (error) {
-      if (propertiesOf(error).name !== 'RangeError') throw error;
+      if (propertiesOf(error).name !== 'RangeError' || (await mayAwait?.()) === false) throw error;
       // No worker knows it yet. These attributes ask the runtime to create its topic.
       const awaited = { awaitedby: this.#pipeline, ...(this.#definition.runs?.isJob && { awaitedkeepms: WEEK_MS }) };
-      await this.#runtime.publish(this.#startTopic, { ...start, ...awaited });
+      await this.#runtime.publish(topic, { ...event, ...awaited });
     }
   }
 
@@ -173,13 +174,21 @@ export class Runs<Data = unknown, Result = unknown> {
     checkKey(key);
     const awaited = { key, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
     // `Result` is the type of what `run` has returned.
-    return (await awaitResult(this.#queries, awaited, options)) as Result;
+    return (await awaitResult(this.#queries, awaited, options).catch(this.#explain)) as Result;
   }
 
   /** The key's run, after each `start`, `cancel` and `retry` that has resolved. Undefined if it has none. */
   async get(key: string): Promise<WorkflowRun<Result> | undefined> {
-    return (await this.#queries.run(key)) as WorkflowRun<Result> | undefined;
+    return (await this.#queries.run(key).catch(this.#explain)) as WorkflowRun<Result> | undefined;
   }
+
+  readonly #explain = async (error: unknown): Promise<never> => {
+    const { code, message } = propertiesOf(error);
+    if (code !== 'UNKNOWN_PIPELINE' || !(await this.#queries.isAwaited())) throw error;
+    throw Object.assign(propertiesOf(error), {
+      message: `${message}. Its starts are stored: ask again once a worker has it`,
+    });
+  };
 
   /** Emits what `get` returns, and then each change. */
   get$(key: string): Observable<WorkflowRun<Result> | undefined> {
@@ -209,11 +218,13 @@ export class Runs<Data = unknown, Result = unknown> {
       return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, usual);
     }
     const to = { pipeline: this.#pipeline };
-    await this.send(which, COMMANDS.cancel, { ...options, to });
+    await this.#store(this.#topic, eventOf(which, COMMANDS.cancel, { ...options, to }), () =>
+      this.#queries.isAwaited(),
+    );
     const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, { ...options, unless: to }, signal);
-    await within(WORKER_WAIT_MS, undefined, notify).catch((error: unknown) => {
-      // There is no such pipeline. After any other error, the stored cancel still counts.
-      if (propertiesOf(error).name === 'RangeError') throw error;
+    await within(WORKER_WAIT_MS, undefined, notify).catch(async (error: unknown) => {
+      // The name is wrong. After any other error, the stored cancel still counts.
+      if (propertiesOf(error).name === 'RangeError' && !(await this.#queries.isAwaited())) throw error;
     });
     return undefined;
   }

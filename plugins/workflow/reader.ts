@@ -1,17 +1,18 @@
 /** What a handle reads of a workflow's key. It cannot call `run`, so it previews only what an unhandled start or cancel is sure to do. */
 
-import type { CurrentKey, Delivery } from '../../core/hooks/index.ts';
+import type { CurrentKey, Delivery, LabelSettings } from '../../core/hooks/index.ts';
 import { COMMANDS, type Conditions, cancelText, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { identityOf, runIdOf } from '../runs/ids.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal, refusalText } from '../runs/refused-start.ts';
+import { issueInRun } from '../runs/run-schema.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { outcomeOf } from './life/results.ts';
 import type { Workflow } from './replay/replay.ts';
-import { isRetried, rowOf } from './stored/phases.ts';
+import { isRetried, type Life, rowOf } from './stored/phases.ts';
 import { type Run, type RunHead, type StoredStart, taskNameOf } from './stored/run.ts';
-import { isHead, RUN_VIEW } from './view.ts';
+import { isHead, RUN_VIEW, upgrade } from './view.ts';
 
 type Definition = Pick<Workflow, 'name' | 'startOn' | 'cancelOn' | 'version' | 'restart'>;
 
@@ -27,7 +28,25 @@ export function readerOf(workflow: Definition): RunReader {
       return run && { ...run, phase: phaseOf(run, key) };
     },
     outcomeOf: committedOutcome,
+    listed,
   };
+}
+
+function listed({ state, labels }: CurrentKey): ReturnType<RunReader['listed']> {
+  if (isHead(state)) return listedAs(state, labels);
+  if (issueInRun(state) !== null) return undefined;
+  // Up to data format 6, the state was the whole run, and had no labels.
+  const run = upgrade(state as WorkflowRun);
+  return listedAs(run.head, { ...run.labels(), ...labels });
+}
+
+function listedAs(head: RunHead, labels: NonNullable<LabelSettings>): ReturnType<RunReader['listed']> {
+  const life: Life = isRetried(head, labels) ? { ...head, status: 'running' } : head;
+  const { retry, cancel, skipUndo } = rowOf(life);
+  const isOpen = life.status === 'running';
+  // One that is still failing is offered no retry yet.
+  const canRetry = retry === 'rewind' || (isOpen && labels.problem !== undefined);
+  return { labels, actions: { canRetry, canCancel: cancel !== null, canSkipUndo: isOpen && skipUndo !== null } };
 }
 
 function committedRun(key: CurrentKey): WorkflowRun | undefined {

@@ -1,10 +1,12 @@
 /** `threadkeeper events runs`, and a run in `events timeline`. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { fields } from '../../core/hooks/index.ts';
+import { type CloudEvent, fields } from '../../core/hooks/index.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, retryRun, runsOf } from '../../plugins/workflow/index.ts';
+import { ask } from '../../runtime/app/cli/asking.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import { orderRuns, placeOrders, tripRuns } from '../page/order-runs.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -23,6 +25,17 @@ const mail = defineJob({
   retry: { attempts: 1 },
   run: async () => assert.ok(mailer.isUp, 'no mailer'),
 });
+const nap = defineWorkflow({
+  name: 'naps',
+  version: 1,
+  retry: { attempts: 1 },
+  async run({ data }, { step, waitFor }) {
+    await step('check', () => assert.ok(data !== 'bad' || mailer.isUp));
+    await waitFor('up');
+  },
+});
+/** What another reader of its topic gets. */
+const seen: string[] = [];
 let [clientPort, metricsPort] = [0, 0];
 let app: Runtime;
 
@@ -43,6 +56,8 @@ t.before(async () => {
     pipeline,
     ...trips.pipelines,
     { name: 'mail', topic: 'mail', handler: mail },
+    { name: 'naps', topic: 'naps', handler: nap },
+    { name: 'nap-log', topic: 'naps', handler: { use: ({ type }: CloudEvent) => void seen.push(type), threads: 0 } },
     { name: 'carts', topic: 'items', handler: customer },
   ];
   app = await start({ config: { ensemble, propagator: 'log', timeline: { keepMs: 3_600_000 }, pipelines }, log() {} });
@@ -236,6 +251,42 @@ t('you can cancel a failed job by its key or its status, but a cancel of all spa
     assert.is((await json(`runs cancel mail ${choice}`)).cancelled, 1);
     await eventually(async () => (await jobs.get(key))?.status === 'cancelled');
   }
+});
+
+async function startNaps(data: string, ...keys: string[]): Promise<void> {
+  const naps = runsOf(app, nap);
+  for (const key of keys) await naps.start(data, { key });
+  const rests = async (key: string) => ['suspended', 'held'].includes(String((await naps.get(key))?.phase));
+  for (const key of keys) await eventually(() => rests(key));
+}
+
+t("two cancels or retries at once count a run once, and the topic's other readers see none", async () => {
+  mailer.isUp = false;
+  await startNaps('bad', 'twice', 'again');
+  const twice = async (name: 'runs.retry' | 'runs.cancel'): Promise<unknown> => {
+    const client = await AdminClient.connect(clientPort);
+    const send = () => ask(client, name, { pipeline: 'naps', keys: ['twice'] });
+    return (await Promise.all([send(), send()]).finally(() => client.close())).flatMap(Object.values).sort();
+  };
+  mailer.isUp = true;
+  assert.equal(await twice('runs.retry'), [0, 1]);
+  assert.equal(await twice('runs.cancel'), [0, 1]);
+  await retryRun(app, 'naps', 'again');
+  assert.is((await runsOf(app, nap).get('again'))?.status, 'running');
+  await app.catchUp('nap-log');
+  assert.equal(seen, ['start', 'start']);
+});
+
+t('a paused pipeline stores a cancel, which follows the events before it', async () => {
+  const naps = runsOf(app, nap);
+  await startNaps('good', 'paused/1', 'paused/2');
+  await app.pause('naps');
+  await naps.send('paused/2', 'up');
+  assert.equal(await json('runs cancel naps --prefix paused/ --yes'), { pipeline: 'naps', cancelled: 0, stored: 2 });
+  assert.match(await output('runs cancel naps --key paused/1'), /cancelled 0 runs.*paused: 1 more/);
+  await app.resume('naps');
+  await assert.rejects(naps.result('paused/1'), /is cancelled/);
+  await naps.result('paused/2');
 });
 
 t.run();

@@ -140,10 +140,13 @@ for (const first of ['no worker', 'an older worker', 'an older worker on Kafka']
     await eventually(() => lines.some((text) => text.includes('work waits for pay, which no worker has had yet')));
     await untilWaiting(web, /pay, .*: 2 unhandled events$/);
     if (first !== 'no worker') await untilWaiting(await deploy([mail], config), /pay, .*: 2 unhandled events$/);
+    await declared.cancel('100');
+    if (first !== 'no worker') await assert.rejects(declared.get('200'), /no pipeline pay.*starts are stored/);
 
     const pay = defineJob({ name: 'pay', input: PAYMENT, run: (event) => [event.data.euros, 'awaitedby' in event] });
     const worker = await deploy([mail, pay], config);
     assert.equal(await runsOf(worker, pay).result('200'), [2, false]);
+    await assert.rejects(runsOf(worker, pay).result('100'), /is cancelled/);
     await untilWaiting(worker);
   });
 

@@ -109,20 +109,11 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   ...inOrder(events('pipeline', ['shared', 'registry', 'store']), PIPELINE_FOLDERS),
   events('registry', ['shared']),
   events('store', []),
-  {
-    ...runtime('app'),
-    from: 'runtime/app/requests/run-row.ts',
-    areas: [
-      ...runtime('app').areas,
-      'plugins/job/phases.ts',
-      'plugins/workflow/stored/phases.ts',
-      'plugins/job/record.ts',
-    ],
-  },
+  // They ask a run's view, and know nothing of how it is stored.
   ...['listed-runs', 'run-requests', 'run-search', 'run-wake'].map((name) => ({
     ...runtime('app'),
     from: `runtime/app/requests/${name}.ts`,
-    areas: [...runtime('app').areas, ...['counts', 'position', 'run-state'].map((one) => `plugins/runs/${one}.ts`)],
+    areas: [...runtime('app').areas, 'plugins/runs/'],
   })),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/runs/retry-run.ts', areas: [...RUNS, 'plugins/job/phases.ts'], packages: [], node: false },

@@ -8,7 +8,7 @@
  * A hold is no phase. An open run can be held in any of them, and a retry continues it there.
  */
 
-import type { Labels } from '../../../core/hooks/index.ts';
+import type { LabelSettings } from '../../../core/hooks/index.ts';
 import type { WorkflowRun } from '../../runs/run-state.ts';
 
 export type Phase =
@@ -124,6 +124,6 @@ export function takes(life: Life, command: 'retry' | 'cancel' | 'skipUndo'): boo
 }
 
 /** `retryRun` and the page set the label `status` with their timer `retry`, so that nobody sees the old failure until that fires. */
-export function isRetried(life: Life, labels: Labels): boolean {
-  return labels.status === 'running' && (life.held !== undefined || rowOf(life).retry === 'rewind');
+export function isRetried(life: Life, labels: LabelSettings): boolean {
+  return labels?.status === 'running' && (life.held !== undefined || rowOf(life).retry === 'rewind');
 }

@@ -40,7 +40,7 @@ import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
-export interface RuntimeOperations extends Omit<Operations, `peek${string}`> {}
+export interface RuntimeOperations extends Omit<Operations, `peek${string}` | 'commandRun'> {}
 
 /** Only `runsOf` passes it. */
 type Holds = { readonly holds?: boolean | undefined };
@@ -440,6 +440,15 @@ export abstract class Operations {
    */
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
     await this.perform('setState', { pipeline, key, ...stateChangeOf(key, change, options) });
+  }
+
+  /**
+   * @internal For `retryRun`, the web page and the command line. It gives a run the command that a handle would send, but as `setState`
+   * travels: they also serve topics whose schemas, operators or other readers would not accept it.
+   * @returns whether the run has acted on it
+   */
+  async commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', conditions?: object): Promise<boolean> {
+    return await this.perform('commandRun', { pipeline, key, command, conditions });
   }
 
   /**

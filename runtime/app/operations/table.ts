@@ -159,6 +159,15 @@ const operations = {
     },
   ),
 
+  commandRun: change(
+    { pipeline, key, command: oneOf(['cancel', 'retry']), conditions: maybe(json()) },
+    {
+      inStop: 'waits',
+      run: ({ pipeline, key, command, conditions }, { pipelines }) =>
+        pipelines.keys.commandRun(pipeline, key, command, conditions),
+    },
+  ),
+
   timeline: read(
     { key, limit: maybe(number()), before: maybe(text()), pipeline: maybe(pipeline) },
     ({ key, ...options }, { pipelines, allProcesses }) => (allProcesses ?? pipelines).timeline(key, options),

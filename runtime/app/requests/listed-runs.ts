@@ -1,31 +1,37 @@
-/** A run as the web page lists it: its row, and where its handler's view says that it is. */
+/** Runs as the web page and the command line list them. Their handler's view says what they are, and where. */
 
 import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import type { RunPosition } from '../../../plugins/runs/position.ts';
+import type { Listing } from '../../../plugins/runs/reader.ts';
+import type { RunRow } from '../../../plugins/runs/run-row.ts';
 import type { RunPhase } from '../../../plugins/runs/run-state.ts';
 import { peeksOf } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
-import { canSkipUndo, type RunRow, rowOf } from './run-row.ts';
 
-export type { RunPhase };
+export { isCancelledWithAll } from '../../../plugins/runs/run-row.ts';
+export type { RunPhase, RunRow };
 
 export interface ListedRun extends RunRow, Pick<RunPosition, 'steps' | 'undos'> {
-  /** Null if the key has only early events, or its handler is no longer a workflow or a job. */
+  /** Null if the key has only early events. */
   readonly phase: RunPhase | null;
-  readonly canSkipUndo: boolean;
+}
+
+export function showsRuns({ pipelines }: Runtime, pipeline: string): boolean {
+  return pipelines.hasState(pipeline) && 'showsRuns' in (pipelines.keysOf(pipeline).view ?? {});
 }
 
 /** Leaves out the keys that have no run. */
+export async function listingsOf(host: Runtime, pipeline: string, stored: readonly KeyEntry[]): Promise<Listing[]> {
+  const keys = stored.map(({ key }) => key);
+  if (keys.length === 0 || !showsRuns(host, pipeline)) return [];
+  // The cast is safe, because this is what such a view responds to that query.
+  const found = (await peeksOf(pipeline, host).committed(keys, { type: 'listing' })) as (Listing | undefined)[];
+  return found.filter((one) => one !== undefined);
+}
+
 export async function listedRuns(host: Runtime, pipeline: string, stored: readonly KeyEntry[]): Promise<ListedRun[]> {
-  const rows = stored.flatMap((one) => {
-    const row = rowOf(one);
-    return row === null ? [] : { ...row, canSkipUndo: canSkipUndo(row, one) };
-  });
-  const keys = rows.map(({ key }) => key);
-  const positions = keys.length === 0 ? [] : await peeksOf(pipeline, host).committed(keys, { type: 'position' });
-  return rows.map((row, at) => {
-    // The cast is safe, because this is what a view responds to that query.
-    const { phase = null, steps = [], undos = [], error = row.error } = (positions[at] ?? {}) as Partial<RunPosition>;
+  return (await listingsOf(host, pipeline, stored)).map(({ row, position }) => {
+    const { phase = null, steps = [], undos = [], error = row.error } = position ?? {};
     return { ...row, phase, steps, undos, error };
   });
 }

@@ -1,18 +1,18 @@
 /**
  * Lists, counts, retries and cancels the runs of workflows, for the page and `threadkeeper events runs`.
- * A workflow is a plugin, so these requests know only what it stores: a run's labels, the head of its state, and the timers `retry` and `cancel`.
+ * A workflow is a plugin, so these requests know only a run's labels, the responses of its view, and the commands that a handle sends.
  */
 
-import { type KeyChange, TIMER_EVENT } from '../../../core/events/state/key-record.ts';
+import { TIMER_EVENT } from '../../../core/events/state/key-record.ts';
 import { type KeyEntry, PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
-import { flag, list, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
+import { flag, list, number, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import { COMMANDS, type Conditions } from '../../../plugins/runs/commands.ts';
 import { UNDO_OF } from '../../../plugins/runs/position.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
-import { type ListedRun, storedKeyOf } from './listed-runs.ts';
-import { type RunRow, rowOf } from './run-row.ts';
+import { type ListedRun, listingsOf, storedKeyOf } from './listed-runs.ts';
 import { FILTER, hasRuns, matchingRuns } from './run-search.ts';
 
 export interface RunCounts {
@@ -22,6 +22,7 @@ export interface RunCounts {
 }
 
 const pipeline = text();
+const version = optional(number({ min: 1, whole: true }));
 /** With the filter that has found the keys, a change spares the runs that have left it since. */
 const CHANGE = { pipeline, keys: list(text()), ...FILTER };
 
@@ -45,22 +46,40 @@ export const RUN_REQUESTS = {
     async ({ pipeline, status, problems, ...range }, { host }) => {
       const where = { ...(status !== null && { status }), ...(problems && { problem: problems }) };
       const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, where, raw: true });
-      return { entries: entries.flatMap((one) => rowOf(one) ?? []), next };
+      return { entries: (await listingsOf(host, pipeline, entries)).map(({ row }) => row), next };
     },
   ),
-  /** Leaves out the keys that have no run to cancel. */
-  'runs.cancel': answered('change', { ...CHANGE, undo: flag(true) }, async ({ undo, ...params }, { host }) => {
-    const cancelled = await change(host, params, (run) => {
-      const data = { ...conditionsOf(run, params), ...(!undo && { undo }) };
-      return (run.canCancel || (!undo && run.canSkipUndo)) && { timers: { cancel: { afterMs: 0, data } } };
-    });
-    return { cancelled: cancelled.size };
-  }),
-  /** Leaves out the keys that have no run to retry. */
-  'runs.retry': answered('change', CHANGE, async (params, { host }) => {
+  /** Counts the runs that have taken their cancels. A paused pipeline takes them later, so it counts those as `stored`. */
+  'runs.cancel': answered(
+    'change',
+    { ...CHANGE, undo: flag(true) },
+    async ({ undo, ...params }, { host }): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
+      const runs = (await chosenRuns(host, params)).filter((run) => run.canCancel || (!undo && run.canSkipUndo));
+      const commands = new Map(runs.map((run) => [run.key, { ...conditionsOf(run, params), undo }]));
+      const { pipeline, status, phase, step } = params;
+      const { state, topic, discarded } = await host.statusOf(pipeline);
+      // Only a pipeline with operators has `discarded`. They may drop a published cancel.
+      if (state === 'paused' && discarded === undefined) {
+        for (const [partitionkey, conditions] of commands)
+          await host.publish(topic, { type: COMMANDS.cancel, partitionkey, data: { ...conditions, to: { pipeline } } });
+        return { cancelled: 0, stored: commands.size };
+      }
+      // A command passes a backlog, in which an event may wait that takes its run out of the filter.
+      if (commands.size > 0 && (status ?? phase ?? step) !== null) await host.catchUp(pipeline);
+      return { cancelled: (await send(host, pipeline, 'cancel', commands)).size };
+    },
+  ),
+  /** Counts the runs that have taken their retries. With `version`, held runs get that first. */
+  'runs.retry': answered('change', { ...CHANGE, version }, async ({ version, ...params }, { host }) => {
     const { pipeline } = params;
     const events = host.pipelines.deadLetters(pipeline).map(({ event }) => propertiesOf(event));
-    const retried = await change(host, params, retryOf);
+    const runs = (await chosenRuns(host, params)).filter((run) => run.canRetry);
+    const retried = await send(
+      host,
+      pipeline,
+      'retry',
+      new Map(runs.map(({ key }) => [key, { version: version ?? undefined }])),
+    );
     // A retry voids a stopped run's dead letter, which must not keep asking for a redrive.
     const voided = events.filter(({ type, partitionkey }) => type === TIMER_EVENT && retried.has(partitionkey));
     if (voided.length > 0) await host.pipelines.discardVoidTimers(pipeline, new Set(voided.map(({ id }) => id)));
@@ -69,7 +88,9 @@ export const RUN_REQUESTS = {
   /** Writes back the runs of data format 6 in one page of keys, so that the workflow labels them. */
   'runs.upgrade': answered('change', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
     const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
-    const old = entries.filter((one) => one.labels?.workflow === undefined && rowOf(one) !== null);
+    const unlabeled = entries.filter(({ labels }) => labels?.workflow === undefined);
+    const runs = new Set((await listingsOf(host, pipeline, unlabeled)).map(({ row }) => row.key));
+    const old = unlabeled.filter(({ key }) => runs.has(key));
     await Promise.all(old.map((one) => writeBack(host, pipeline, one)));
     return { entries: old.map(({ key }) => key), next };
   }),
@@ -84,40 +105,38 @@ async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEnt
   }
 }
 
-/** @returns the keys that it has changed */
-async function change(
-  host: Runtime,
-  { pipeline, keys, ...filter }: ValuesOf<typeof CHANGE>,
-  changeOf: (run: ListedRun, stored: KeyEntry) => KeyChange | false,
-): Promise<ReadonlySet<unknown>> {
+async function chosenRuns(host: Runtime, { pipeline, keys, ...filter }: ValuesOf<typeof CHANGE>): Promise<ListedRun[]> {
   if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
   const found = await Promise.all([...new Set(keys)].map((key) => storedKeyOf(host, pipeline, key)));
-  const entries = found.flatMap((one) => one ?? []);
-  const runs = new Map((await matchingRuns(host, pipeline, entries, filter)).map((run) => [run.key, run]));
-  const changed = entries.map(async (stored) => {
-    const { key } = stored;
-    const run = runs.get(key);
-    const wanted = run && changeOf(run, stored);
-    if (wanted) await host.setState(pipeline, key, wanted);
-    return wanted ? [key] : [];
-  });
+  return await matchingRuns(
+    host,
+    pipeline,
+    found.filter((one) => one !== undefined),
+    filter,
+  );
+}
+
+/** @returns the keys whose runs it has changed */
+async function send(
+  host: Runtime,
+  pipeline: string,
+  command: 'cancel' | 'retry',
+  byKey: ReadonlyMap<string, Conditions>,
+): Promise<ReadonlySet<unknown>> {
+  const changed = Array.from(byKey, async ([key, conditions]) =>
+    (await host.commandRun(pipeline, key, command, conditions)) ? [key] : [],
+  );
   return new Set((await Promise.all(changed)).flat());
 }
 
-/** What the run checks again in its turn, which comes after the events that are stored for it now. */
-function conditionsOf(run: ListedRun, { status, phase, step }: ValuesOf<typeof FILTER>): object {
+/** What the run checks again when it gets its cancel. */
+function conditionsOf(run: ListedRun, { status, phase, step }: ValuesOf<typeof FILTER>): Conditions {
   return {
     ...((status ?? phase) !== null && { status: run.status }),
     ...(phase !== null && phase !== 'running' && phase !== 'held' && { keepRunning: true }),
     // The run checks only its steps, not its undos.
     ...(step !== null && !step.startsWith(UNDO_OF) && { step }),
   };
-}
-
-/** The same change as `retryRun` makes. */
-function retryOf({ canRetry, status, workflow }: RunRow, { labels }: KeyEntry): KeyChange | false {
-  const running = status !== 'running' && { labels: { workflow, status: 'running', started: labels?.started } };
-  return canRetry && { timers: { retry: { afterMs: 0 } }, ...running };
 }
 
 function sum(counts: readonly number[]): number {

@@ -18,8 +18,7 @@ import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-req
 import { wallMs } from '../../kit/clock.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
-import { type ListedRun, listedRuns, storedKeyOf } from './listed-runs.ts';
-import { isCancelledWithAll, rowOf } from './run-row.ts';
+import { isCancelledWithAll, type ListedRun, listedRuns, showsRuns, storedKeyOf } from './listed-runs.ts';
 
 /** How many runs are read: between two turns of the event loop, for one page of a list, and for the counts of one status. */
 const READ_MAX = { atOnce: 100, page: 2000, counts: 10_000 } as const;
@@ -217,13 +216,13 @@ async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
   return names;
 }
 
-async function firstRun({ pipelines }: Runtime, pipeline: string): Promise<ReturnType<typeof rowOf>> {
-  if (!pipelines.hasState(pipeline)) return null;
+async function firstRun(host: Runtime, pipeline: string): Promise<ListedRun | null> {
+  if (!showsRuns(host, pipeline)) return null;
   for (const where of [{ workflow: true } as const, {}]) {
-    const { entries } = await pipelines
+    const { entries } = await host.pipelines
       .keysOf(pipeline)
       .entries({ prefix: '', after: null, limit: 1, where, raw: true });
-    const run = entries[0] && rowOf(entries[0]);
+    const [run] = await listedRuns(host, pipeline, entries);
     if (run) return run;
   }
   return null;

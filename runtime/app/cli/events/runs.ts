@@ -3,7 +3,7 @@
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { wallMs } from '../../../kit/clock.ts';
-import { isCancelledWithAll, type RunRow } from '../../requests/run-row.ts';
+import { isCancelledWithAll, type RunRow } from '../../requests/listed-runs.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
 import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -108,16 +108,20 @@ export async function cancelRuns(
     const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'} of ${pipeline}`;
     if (!key && !yes && keys.length > 0 && !(await confirm(`Cancel and undo ${runs(keys.length)}?`)))
       throw new Error('nothing was cancelled: answer yes, or add --yes');
-    let cancelled = 0;
+    let [cancelled, stored] = [0, 0];
     try {
-      while (keys.length > 0)
-        cancelled += (await ask(client, 'runs.cancel', { ...filter, keys: keys.splice(0, CHANGES_AT_ONCE) })).cancelled;
+      while (keys.length > 0) {
+        const changed = await ask(client, 'runs.cancel', { ...filter, keys: keys.splice(0, CHANGES_AT_ONCE) });
+        cancelled += changed.cancelled;
+        stored += changed.stored ?? 0;
+      }
     } catch (error) {
-      if (cancelled > 0) console.error(`at least ${cancelled} runs were cancelled before this error`);
+      if (cancelled + stored > 0) console.error(`at least ${cancelled + stored} runs got a cancel before this error`);
       throw error;
     }
-    if (key && cancelled === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no run to cancel`);
-    console.log(flags.json ? JSON.stringify({ pipeline, cancelled }) : `cancelled ${runs(cancelled)}`);
+    if (key && cancelled + stored === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no run to cancel`);
+    const text = `cancelled ${runs(cancelled)}${stored > 0 ? `. It is paused: ${stored} more get their cancels when you resume it` : ''}`;
+    console.log(flags.json ? JSON.stringify({ pipeline, cancelled, ...(stored > 0 && { stored }) }) : text);
     return ExitCode.ok;
   });
 }

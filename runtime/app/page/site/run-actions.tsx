@@ -18,10 +18,13 @@ type ActionName = keyof typeof ACTIONS;
 /** What a dialog needs to know of a run. */
 type Affected = Pick<ListedRun, 'phase' | 'undos' | 'isJob'>;
 
-/** @returns how many runs it has changed */
-async function change(action: ActionName, params: Params): Promise<number> {
+const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts once you resume the pipeline.';
+
+/** @returns how many runs it has changed, and for how many a paused pipeline has stored it */
+async function change(action: ActionName, params: Params): Promise<Record<'changed' | 'stored', number>> {
   const [request, more] = action === 'skipUndo' ? ['cancel', { undo: false }] : [action, {}];
-  return (await ask<Record<string, number>>(`runs.${request}`, { ...params, ...more }))[ACTIONS[action].past] ?? 0;
+  const counts = await ask<Record<string, number>>(`runs.${request}`, { ...params, ...more });
+  return { changed: counts[ACTIONS[action].past] ?? 0, stored: counts.stored ?? 0 };
 }
 
 interface OneProps {
@@ -33,8 +36,11 @@ interface OneProps {
 }
 
 export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps): JSX.Element {
+  const [isStored, setStored] = useState(false);
   const act = (action: ActionName) => async (): Promise<void> => {
-    if ((await change(action, { pipeline, keys: [run.key] })) === 0)
+    const { changed, stored } = await change(action, { pipeline, keys: [run.key] });
+    setStored(stored > 0);
+    if (changed + stored === 0)
       throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued, or is gone.`);
     onDone?.();
   };
@@ -63,6 +69,7 @@ export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps
           <SkipUndoEffect runs={[run]} />
         </Repair>
       )}
+      {isStored && run.canCancel && <p role="status">{STORED_TEXT}</p>}
     </>
   );
 }
@@ -202,7 +209,7 @@ function Confirmation(props: ManyProps): JSX.Element {
   const [closing] = useState(() => new AbortController());
   const [selection, setSelection] = useState<Selection | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
-  const [progress, setProgress] = useState({ sent: 0, changed: 0 });
+  const [progress, setProgress] = useState({ sent: 0, changed: 0, stored: 0 });
   useEffect(() => {
     select(props, closing.signal).then(setSelection, (error) => setProblem(wordsOf(error)));
     return () => closing.abort();
@@ -210,11 +217,13 @@ function Confirmation(props: ManyProps): JSX.Element {
   if (selection === null) return problem === null ? <p class="quiet">Counting…</p> : <Problem text={problem} />;
   const { keys, runs, untilMs } = selection;
   const act = async (): Promise<void> => {
-    for (let { sent, changed } = progress; sent < keys.length && !closing.signal.aborted; ) {
+    for (let { sent, changed, stored } = progress; sent < keys.length && !closing.signal.aborted; ) {
       const some = keys.slice(sent, sent + CHANGES_AT_ONCE);
-      changed += await change(action, { ...filter, prefix: undefined, untilMs, keys: some });
+      const counts = await change(action, { ...filter, prefix: undefined, untilMs, keys: some });
+      changed += counts.changed;
+      stored += counts.stored;
       sent += some.length;
-      setProgress({ sent, changed });
+      setProgress({ sent, changed, stored });
     }
     onDone();
   };
@@ -238,7 +247,9 @@ function Confirmation(props: ManyProps): JSX.Element {
       {progress.sent > 0 && (
         <p role="status">
           {progress.changed.toLocaleString()} of {countText(keys.length, 'run')} {past}.
-          {progress.changed < progress.sent && ' Some had changed since the count.'}
+          {progress.stored > 0 &&
+            ` The pipeline is paused: ${progress.stored} more get their cancels when you resume it.`}
+          {progress.changed + progress.stored < progress.sent && ' Some had changed since the count.'}
         </p>
       )}
       {progress.sent < keys.length && (

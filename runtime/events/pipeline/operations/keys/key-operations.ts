@@ -25,6 +25,7 @@ import { type OtherStages, Peeks } from './peeks.ts';
 import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
 
+const CONDITIONS_CHARS_MAX = 10_000;
 const SINK_POLL_MS = 20;
 
 export class KeyOperations {
@@ -115,7 +116,20 @@ export class KeyOperations {
 
   /** See `Runtime.setState`. */
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
-    const event = setEventOf(key, stateChangeOf(key, change, options));
+    await this.#ask(pipeline, key, setEventOf(key, stateChangeOf(key, change, options)));
+  }
+
+  /** See `Runtime.commandRun`. */
+  async commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', data: unknown = {}): Promise<boolean> {
+    if (JSON.stringify(data).length > CONDITIONS_CHARS_MAX)
+      throw new RangeError(`expected conditions of up to ${CONDITIONS_CHARS_MAX} characters`);
+    if (!('showsRuns' in (this.statesOf(pipeline).view ?? {})))
+      throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a job or a workflow`);
+    return (await this.#ask(pipeline, key, { type: `threadkeeper.run.${command}`, partitionkey: key, data })) === true;
+  }
+
+  /** A request that skips the topic, and so its schema, its operators and its other readers. */
+  async #ask(pipeline: string, key: string, event: EventInit): Promise<unknown> {
     this.statesOf(pipeline);
     this.#running.lock.checkNotHeld();
     const { topics, requests } = this.#running.services;
@@ -124,13 +138,13 @@ export class KeyOperations {
     const handling = requests.handlerNameOf(config);
     const setter = this.#setterOf(handling);
     if (!this.#running.admits(topic, 'request'))
-      throw new RequestError('closed', 'the pipelines are stopping or closed, so the state was not set');
+      throw new RequestError('closed', 'the pipelines are stopping or closed, so the key was not changed');
     const gate = this.#running.named(handling).intake?.gate;
     const send = (request: EventInit): Promise<void> => {
       const write = (): Promise<void> => setter.send(topics.complete(request, '/api'));
       return gate?.pass(key, write) ?? write();
     };
-    await requests.ask(event, { topic, pipeline, send });
+    return await requests.ask(event, { topic, pipeline, send });
   }
 
   #setterOf(pipeline: string): StateSetter {
@@ -138,7 +152,7 @@ export class KeyOperations {
     const { intake } = running;
     if (intake === null || !intake.isStarted) throw new RangeError(`pipeline ${pipeline} has not started`);
     if (running.status().state === 'paused')
-      throw new RangeError(`pipeline ${pipeline} is paused, and setState runs among its events: resume it first`);
+      throw new RangeError(`pipeline ${pipeline} is paused, and this change runs among its events: resume it first`);
     const { storedName } = this.#running.configOf(pipeline);
     const services = logsFor(pipeline, this.#running.services);
     const part = services.sharing === null ? 'set' : `set@${services.sharing.process}`;
