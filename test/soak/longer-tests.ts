@@ -10,12 +10,22 @@ import type { SoakOptions } from './options.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+const WORLDS_PER_REPORT = 500;
 
 /** `npm run soak -- seeds`: every test that plays seeds. */
 export function seedsSoak({ seeds }: SoakOptions): Promise<string | null> {
   const playsSeeds = ({ name }: TestFile) => readFileSync(`${root}/test/${name}`, 'utf8').includes('support/seeds.ts');
   process.env.SEEDS = String(seeds);
   return run(findTestFiles(root, ['unit/', 'simulation/', 'faults/']).filter(playsSeeds));
+}
+
+/** `npm run soak -- world`: seeds of the simulated world, until one fails. */
+export async function worldSoak({ seed }: SoakOptions): Promise<string | null> {
+  for (let from = seed; ; from += WORLDS_PER_REPORT) {
+    const args = [`${root}/dist/test/world/run.js`, `--from=${from}`, `--count=${WORLDS_PER_REPORT}`];
+    const [exitCode] = await once(spawn(process.execPath, args, { stdio: 'inherit' }), 'close');
+    if (exitCode !== 0) return 'a seed has failed';
+  }
 }
 
 /** `npm run soak -- idle`: as many idle clients as asked for. */

@@ -14,7 +14,7 @@ import { framesSoak } from './frames-soak.ts';
 import { gapsSoak } from './gaps-soak.ts';
 import { growingSoak } from './growing-soak.ts';
 import { keyedStateSoak } from './keyed-state-soak.ts';
-import { idleSoak, interopSoak, memorySoak, seedsSoak } from './longer-tests.ts';
+import { idleSoak, interopSoak, memorySoak, seedsSoak, worldSoak } from './longer-tests.ts';
 import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
 import { pressureSoak } from './pressure-soak.ts';
 import { scaleSoak } from './scale-soak.ts';
@@ -25,6 +25,7 @@ import { yearSoak } from './year-soak.ts';
 
 /** Each resolves to what went wrong, or null. */
 const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | null>>> = {
+  world: worldSoak,
   seeds: seedsSoak,
   idle: idleSoak,
   memory: memorySoak,

@@ -31,6 +31,9 @@ const RUNS: Readonly<Record<string, number>> = { 'fan-out': 5000, growing: 2000,
 
 export const HELP = `npm run soak -- <name> [options]
 
+  world          the whole product on simulated machines, one seed after another, until one fails: it is then shrunk and printed.
+                 node dist/test/world/run.js --help has more options
+
   seeds          every test that plays seeds (simulated ensembles under faults, pipelines that crash, random trees, kills of
                  the process) with more of them: none may fail, and together they must take every rare path
     --seeds N          how many of each (1000)

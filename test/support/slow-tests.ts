@@ -86,4 +86,5 @@ export const SLOW: readonly string[] = [
   'unit/runtime/events/pipeline/timers-under-load',
   'unit/runtime/events/store/ordered-store',
   'simulation/shared-pipeline',
+  'world/more-seeds',
 ];

@@ -25,6 +25,7 @@ export const LONGEST: readonly string[] = [
   'install/install',
   'install/agent',
   'install/next',
+  'world/more-seeds',
   'interop/kafka-propagator',
   'interop/continuous-backup',
   'interop/apache-ensemble',
