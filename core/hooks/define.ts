@@ -96,6 +96,8 @@ export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
   apply<Side extends string = 'caller'>(host: HostFor<Side>, options: Options): void;
 }
 
+/** Defines a plugin that taps hooks, and takes no options. Add it to `plugins` in the configuration. */
+export function definePlugin(definition: Plugin & { readonly options?: undefined }): Plugin;
 /**
  * Defines a plugin that takes options and taps hooks. Add it to `plugins` in the configuration.
  *
@@ -105,9 +107,10 @@ export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
  *       apply: ({ hooks, log }, { file }) => hooks.deadLettered.tap((letter) => log.warn(`${file}: ${letter.cause.message}`)),
  *     });
  */
-export function definePlugin<Options>(definition: PluginDefinition<Options>): ConfiguredPlugin {
+export function definePlugin<Options>(definition: PluginDefinition<Options>): ConfiguredPlugin;
+export function definePlugin<Options>(definition: Plugin | PluginDefinition<Options>): Plugin | ConfiguredPlugin {
   // The runtime passes the output of this definition's schema, so the cast is safe.
-  return { ...definition, apply: (host, options) => definition.apply(host, options as Options) };
+  return { ...definition, apply: (host: FullHost, options?: unknown) => definition.apply(host, options as Options) };
 }
 
 interface StepDefinition<Options> {
