@@ -49,7 +49,7 @@ function toProgram(code: string, address: string): string {
     .split('\n')
     .map((line) => {
       const [, imported = '', from = ''] = IMPORT.exec(line) ?? [];
-      if (imported !== '') return `const ${imported} = await load(${from});`;
+      if (imported !== '') return `const ${imported.replaceAll(' as ', ': ')} = await load(${from});`;
       const [, indent = '', expression = '', expected = ''] = CLAIM.exec(line) ?? [];
       if (expression === '') return line;
       return `${indent}check(${expression}, ${expected}, ${JSON.stringify(line.trim())});`;
