@@ -11,8 +11,9 @@ import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { end, makeShop } from '../support/installed-shop.ts';
 import { readPage } from '../support/page-files.ts';
+import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
-import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const t = suite('install/shop', { timeoutMs: 300_000 });
 
@@ -74,18 +75,24 @@ t(
     const save = (page: string, until?: string) => {
       for (const [name, content] of readPage(page, until).files) writeFileSync(join(cwd, name), content);
     };
-    save('docs/getting-started.md', '## Add a job and a workflow');
+    save('docs/getting-started.md', '## Add a plugin');
     const nodeArgs = ['--import', 'tsx'];
     assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
 
-    const program = new ThreadkeeperProcess([], { cwd, nodeArgs, main: 'main.ts' });
-    try {
-      await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
-      assert.is(program.stdout, 'ada left tea\n', program.stderr);
-      assert.is(await program.signal('SIGINT'), null);
-    } finally {
-      await program.kill9();
-    }
+    const produce = (data: string) => runThreadkeeper(['events', 'produce', 'items', '--key', 'bob', data], { cwd });
+    await whileRunning({ cwd, nodeArgs, main: 'main.ts' }, async (prints) => {
+      await prints(/^ada left tea\n$/);
+      await produce('{"name":"cake"}');
+      await prints(/\nbob left cake\n$/);
+    });
+    save('docs/getting-started.md', '## Add a job and a workflow');
+    await whileRunning({ cwd, nodeArgs, main: 'banner.ts' }, async (prints) => {
+      await prints(/^0% off\n$/);
+      assert.is((await runThreadkeeper([], { cwd, nodeArgs, main: 'sale.ts' })).exitCode, 0);
+      await prints(/\n20% off\n$/);
+      await produce('{"name":7}');
+      await prints(/\nalarm in carts: .*name/);
+    });
     save('docs/getting-started.md');
     save('docs/typescript.md');
     await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
