@@ -1,23 +1,87 @@
-/** The files that the README and the first pages of the manual have their reader save. pages.test.ts runs their other programs. */
+/**
+ * The files that the README and the first pages of the manual have their reader save. pages.test.ts runs their other programs, and
+ * install/shop.test.ts those of getting-started.md, which need Zod and tsx.
+ */
 
-import { eventually } from '../support/eventually.ts';
-import { makePageProject, readPage } from '../support/page-files.ts';
+import { appendFileSync, existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { makePageProject, type Page, readPage } from '../support/page-files.ts';
+import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
-import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { type CommandOptions, runThreadkeeper } from '../support/threadkeeper-process.ts';
+import { typeCommand } from '../support/typed-commands.ts';
 
 const t = suite('programs/first pages');
 
-t('README.md: its handler, job and workflow print what its comments say', async () => {
-  const project = makePageProject(readPage('README.md'));
-  const program = new ThreadkeeperProcess([], { cwd: project.path, main: 'main.mjs' });
-  try {
-    const lines = () => program.stdout.split('\n').slice(0, -1).sort();
-    await eventually(() => lines().length >= 3 || program.stderr.includes('Error'));
-    assert.equal(lines(), ['ada left tea and cups', 'mailed bob', 'shipped a parcel of cake'], program.stderr);
-  } finally {
-    await program.kill9();
-    project.remove();
+function testPage(path: string, claim: string, test: (cwd: string, page: Page) => Promise<void>): void {
+  t(`${path}: ${claim}`, async () => {
+    const page = readPage(path);
+    const project = makePageProject(page);
+    try {
+      await test(project.path, page);
+    } finally {
+      project.remove();
+    }
+  });
+}
+
+async function outputOf(options: CommandOptions, args: readonly string[] = []): Promise<string> {
+  const { exitCode, stdout, stderr } = await runThreadkeeper(args, options);
+  assert.is(exitCode, 0, stdout + stderr);
+  return stdout;
+}
+
+testPage('README.md', 'its plugins, lock and leader print what its comments say', async (cwd, { text }) => {
+  appendFileSync(join(cwd, 'main.mjs'), /^## Locks and leaders$.*?^```js$(.*?)^```$/ms.exec(text)?.[1] ?? '');
+  await whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
+    await prints(/^handled sales$/m);
+    await prints(/^ada paid 5$/m);
+    await prints(/^total 10$/m);
+    await prints(/^one process at a time$.*^leader false$.*^leader true$/ms);
+  });
+});
+
+testPage(
+  'docs/apps.md',
+  'its script, server, worker and web process count visits in one data directory',
+  async (cwd) => {
+    assert.is(await outputOf({ cwd, main: 'script.mjs' }), '1\n');
+    await whileRunning({ cwd, main: 'server.mjs', env: { PORT: '0' } }, async (prints, server) => {
+      assert.is(await (await fetch(await prints(/^http:.*(?=\n)/))).text(), 'visit 2');
+      assert.is(await server.signal('SIGTERM'), 0, server.stderr);
+    });
+    await whileRunning({ cwd, main: 'worker.mjs' }, async (prints) => {
+      await prints(/^the worker runs$/m);
+      assert.is(await outputOf({ cwd, main: 'web.mjs' }), '1\n');
+      assert.match((await typeCommand(['status'], { cwd })).stdout, /\bvisits\b/);
+      assert.match((await typeCommand(['events', 'state', 'visits'], { cwd })).stdout, /^ada +2$/m);
+    });
+  },
+);
+
+testPage('docs/configuration.md', 'a variable and an import move the data, and a secret is not shown', async (cwd) => {
+  for (const [folder, env] of [
+    ['shop-data', {}],
+    ['other-data', { THREADKEEPER_DATA_DIR: './other-data' }],
+    ['production-data', { THREADKEEPER_CONFIG: 'production.json' }],
+  ] as const) {
+    assert.is(await outputOf({ cwd, env, main: 'main.mjs' }), '5 EUR\n');
+    assert.ok(existsSync(join(cwd, folder)), folder);
   }
+  assert.is((await typeCommand(['config', 'lint'], { cwd })).exitCode, 0);
+  assert.match((await typeCommand(['config', 'print', '--origins'], { cwd })).stdout, /shop-data.*\.threadkeeperrc/);
+
+  const env = { SHOP_HOST: 'shop.example', HOOK_TOKEN: 'hidden-token' };
+  const printed = await outputOf({ cwd, env }, ['config', 'print', 'forward.json']);
+  assert.match(printed, /\{HOOK_TOKEN\}/);
+  assert.not.match(printed, /hidden-token/);
+});
+
+testPage('docs/testing.md', 'its tests pass, and leave no data', async (cwd) => {
+  // In one process: `node --test` would start one for each file.
+  appendFileSync(join(cwd, 'shop.test.mjs'), "import './carts.test.mjs';\nimport './retries.test.mjs';\n");
+  assert.match(await outputOf({ cwd, main: 'shop.test.mjs', nodeArgs: ['--test-reporter=tap'] }), /^# pass 3$/m);
+  assert.not.ok(existsSync(join(cwd, 'data')));
 });
 
 t.run();

@@ -16,9 +16,7 @@ import { declareStart, wholeNumber } from './start-options.ts';
 export async function runProgram(argv: readonly string[], threads: StandbyThreads | null): Promise<number> {
   let exitCode: number = ExitCode.ok;
   const program = new Command('threadkeeper')
-    .description(
-      "Durable event handlers with state and timers, Kafka's protocol and ZooKeeper's, in one Node.js process",
-    )
+    .description('A worker-thread runtime whose plugins process events as Kafka does, and coordinate as ZooKeeper does')
     .version(readVersion(), '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print help')
     .exitOverride()
