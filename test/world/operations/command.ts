@@ -1,0 +1,32 @@
+/** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
+
+import type { World } from '../contracts.ts';
+
+type Program = typeof import('../../../runtime/app/cli/program.ts');
+
+const LOOK_MS = 200;
+
+/**
+ * Waits until a process is ready, and sends the command there.
+ * @returns whether it has succeeded. One that has not may still have had an effect
+ */
+export async function runCommand(world: World, words: readonly string[]): Promise<boolean> {
+  const { computer, pid } = await readyThread(world);
+  const thread = computer.spawn({ print: (text) => world.note(`command: ${text}`) });
+  world.note(`threadkeeper ${words.join(' ')}`);
+  const argv = ['node', 'threadkeeper', ...words, '--pid', String(pid)];
+  const exitCode = await new Promise<number | null>((resolve, reject) => {
+    thread.onEnd(() => resolve(null));
+    thread.load<Program>('runtime/app/cli/program.js').runProgram(argv, null).then(resolve, reject);
+  });
+  thread.kill();
+  return exitCode === 0;
+}
+
+async function readyThread({ site, clock }: World) {
+  for (;;) {
+    const ready = site.services.flatMap(({ running }) => (running?.isReady ? running.host.thread : []));
+    if (ready.length > 0) return clock.chance.pick(ready);
+    await clock.sleep(LOOK_MS);
+  }
+}

@@ -1,0 +1,53 @@
+/** The operations that deploy another release: new code, old code, a new name, or a new retention. */
+
+import { pipelinesOf, VERSION_MAX } from '../app/program.ts';
+import { type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
+
+/** Restarts one process after the other, so that two releases run side by side. */
+export async function rollOut({ site }: World, change: Partial<Release>): Promise<void> {
+  site.release = { ...site.release, ...change };
+  for (const service of site.services) await service.restart('stop');
+}
+
+export function isOnLog({ config: { propagator = 'log' } }: Release): boolean {
+  return propagator === 'log' || Object(propagator).use === 'log';
+}
+
+export const RELEASES: StepKinds = {
+  deploy: stepKind({
+    type: 'operation',
+    pick: () => ({}),
+    play: (_, world) => rollOut(world, { version: Math.min(VERSION_MAX, world.site.release.version + 1) }),
+  }),
+  rollback: stepKind({
+    type: 'operation',
+    pick: () => ({}),
+    play: (_, world) => rollOut(world, { version: Math.max(1, world.site.release.version - 1) }),
+  }),
+  rename: stepKind({
+    type: 'operation',
+    pick: (chance, mix) => ({ pipeline: chance.pick(pipelinesOf(mix)), isBack: chance.chance(0.3) }),
+    async play({ pipeline, isBack }, world) {
+      const { release, services } = world.site;
+      const { names, version } = release;
+      // `formerly` takes one name, so the last rename must have arrived.
+      const isRolledOut = services.every(({ running }) => running?.isReady && running.host.release === release);
+      if (!isRolledOut || !pipelinesOf(world.mix, version).includes(pipeline)) return;
+      const earlier = names[pipeline] ?? [pipeline];
+      const name = (isBack ? earlier.at(-2) : undefined) ?? `${pipeline}-${earlier.length + 1}`;
+      await rollOut(world, { names: { ...names, [pipeline]: [...earlier, name] } });
+    },
+  }),
+  retention: stepKind({
+    type: 'operation',
+    sites: ['log'],
+    pick: (chance) => ({ keepHandledMs: chance.pick([1, 2000, 20_000]), segmentMs: chance.pick([500, 5000]) }),
+    async play(options, world) {
+      const { release } = world.site;
+      if (!isOnLog(release)) return;
+      const propagator = { use: 'log', options: { ...Object(release.config.propagator).options, ...options } };
+      world.auditor.hear({ type: 'retention', topic: '*' });
+      await rollOut(world, { config: { ...release.config, propagator } });
+    },
+  }),
+};
