@@ -279,6 +279,7 @@ function handleOf(fd: number, later: (name: string, args: readonly unknown[]) =>
     read: async (...args: unknown[]) => ({ bytesRead: await later('read', [fd, ...args]), buffer: args[0] }),
     write: async (...args: unknown[]) => ({ bytesWritten: await later('write', [fd, ...args]) }),
     writeFile: (data: unknown) => later('writeFile', [fd, data]),
+    appendFile: (data: unknown) => later('appendFile', [fd, data]),
     truncate: (size: number) => later('ftruncate', [fd, size]),
     stat: () => later('fstat', [fd]),
     sync: () => later('fsync', [fd]),

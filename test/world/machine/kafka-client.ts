@@ -4,12 +4,15 @@
  */
 
 import { createRequire } from 'node:module';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Ajv2020, type KeywordDefinition, type ValidateFunction } from 'ajv/dist/2020.js';
+import { buildSync } from 'esbuild';
 
 export const KAFKA_CLIENT = '@platformatic/kafka';
 
-const require = createRequire(import.meta.url);
+const CLIENT_URL = import.meta.resolve(KAFKA_CLIENT);
+/** Finds the client's own dependencies. */
+const loadReal = createRequire(CLIENT_URL);
 const ajv = new Ajv2020({ allErrors: true, strict: true });
 const validators = new Map<string, ValidateFunction>();
 
@@ -31,26 +34,24 @@ class SharedAjv {
 
 /** What the bundle requires, apart from Node's modules. None of it uses time, chance or the network. */
 export const KAFKA_CLIENT_IMPORTS: Readonly<Record<string, unknown>> = {
-  '@platformatic/wasm-utils': await import('@platformatic/wasm-utils'),
+  '@platformatic/wasm-utils': await import(pathToFileURL(loadReal.resolve('@platformatic/wasm-utils')).href),
   'ajv/dist/2020.js': { Ajv2020: SharedAjv },
   'node:module': { createRequire },
-  avsc: require('avsc'),
-  debug: require('debug'),
-  mnemonist: require('mnemonist'),
+  avsc: loadReal('avsc'),
+  debug: loadReal('debug'),
+  mnemonist: loadReal('mnemonist'),
 };
 
 /** The source of a CommonJS module. */
 export function bundleKafkaClient(): string {
-  const { buildSync }: typeof import('esbuild') = require('esbuild');
-  const url = import.meta.resolve(KAFKA_CLIENT);
   const { outputFiles } = buildSync({
-    entryPoints: [fileURLToPath(url)],
+    entryPoints: [fileURLToPath(CLIENT_URL)],
     bundle: true,
     write: false,
     platform: 'node',
     format: 'cjs',
     external: Object.keys(KAFKA_CLIENT_IMPORTS),
-    define: { 'import.meta.url': JSON.stringify(url) },
+    define: { 'import.meta.url': JSON.stringify(CLIENT_URL) },
   });
   return outputFiles[0]?.text ?? '';
 }

@@ -58,9 +58,16 @@ async function backUp(_: unknown, world: World, operator: Operator): Promise<voi
   operator.backups.push({ backup, vault, names: world.site.release.names });
 }
 
+/** `back` skips the newest backups. Without any, it takes one, and waits for `ageMs`. */
+type RestoreArgs = { readonly back: number; readonly ageMs: number };
+
 /** The computer is lost, and a new one starts on a copy of the backup. */
-async function restore({ back }: { readonly back: number }, world: World, operator: Operator): Promise<void> {
+async function restore({ back, ageMs }: RestoreArgs, world: World, operator: Operator): Promise<void> {
   const { backups } = operator;
+  if (backups.length === 0) {
+    await backUp({}, world, operator);
+    await world.clock.sleep(ageMs);
+  }
   // The later backups belong to a history that ends here.
   backups.splice(Math.max(1, backups.length - back));
   const chosen = backups.at(-1);
@@ -115,7 +122,7 @@ export const DATA_OPERATIONS: StepKinds = {
   restore: stepKind({
     type: 'operation',
     sites: ['log'],
-    pick: (chance) => ({ back: chance.pick([0, 0, 1]) }),
+    pick: (chance) => ({ back: chance.pick([0, 0, 1]), ageMs: chance.skewed(0, 10_000) }),
     play: inTurn(restore),
   }),
   move: stepKind({

@@ -1,5 +1,6 @@
 /** The operations that deploy another release: new code, old code, a new name, or a new retention. */
 
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { pipelinesOf, VERSION_MAX } from '../app/program.ts';
 import { type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
 
@@ -9,8 +10,8 @@ export async function rollOut({ site }: World, change: Partial<Release>): Promis
   for (const service of site.services) await service.restart('stop');
 }
 
-export function isOnLog({ config: { propagator = 'log' } }: Release): boolean {
-  return propagator === 'log' || Object(propagator).use === 'log';
+export function isOnLog({ config }: Release): boolean {
+  return (propertiesOf(config.propagator).use ?? 'log') === 'log';
 }
 
 export const RELEASES: StepKinds = {
@@ -45,7 +46,7 @@ export const RELEASES: StepKinds = {
     async play(options, world) {
       const { release } = world.site;
       if (!isOnLog(release)) return;
-      const propagator = { use: 'log', options: { ...Object(release.config.propagator).options, ...options } };
+      const propagator = { use: 'log', options };
       world.auditor.hear({ type: 'retention', topic: '*' });
       await rollOut(world, { config: { ...release.config, propagator } });
     },
