@@ -1,6 +1,6 @@
 /**
- * Assertions that stay on in production. An `InvariantViolation` means a bug in our own code: the replica that threw it
- * must stop, and nothing may catch it and continue. External input is never asserted on; it gets an error response.
+ * Assertions that stay on in production. An `InvariantViolation` means a bug in our own code: the replica or the pipeline that
+ * threw it must stop, and nothing may catch it and continue. External input is never asserted on; it gets an error response.
  */
 
 /**
@@ -17,11 +17,16 @@ export class InvariantViolation extends Error {
   }
 }
 
-/** Checks one fact. `claim` starts with the number of the invariant in core/SPEC.md where it has one. */
+const NOTHING_SEEN = Object.freeze({});
+
+/**
+ * Checks one fact. `claim` starts with the number of the invariant in core/SPEC.md where it has one. On a hot path, leave `seen`
+ * out, or pass an object that exists already.
+ */
 export function invariant(
   condition: boolean,
   claim: string,
-  seen: Readonly<Record<string, unknown>> = {},
+  seen: Readonly<Record<string, unknown>> = NOTHING_SEEN,
 ): asserts condition {
   if (!condition) throw new InvariantViolation(claim, seen);
 }

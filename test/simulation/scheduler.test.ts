@@ -57,9 +57,7 @@ class World {
       this.#runs = this.#runs.filter((run) => run.length > 0);
       if (this.#is(0.5)) this.#commit();
       this.#disturb();
-      const { counts, held, credits, creditsAside } = this.#scheduler;
-      const [parked, delayed] = [counts.parked + counts.blocked, counts.delayed];
-      this.#check(parked + delayed <= held && creditsAside >= 0 && creditsAside <= credits, 'its counters disagree');
+      this.#scheduler.checkAll();
     }
     const { held, credits, out, stored, storedBytes, counts } = this.#scheduler;
     const dropped = this.#runs.flat().length + this.#commits.length;

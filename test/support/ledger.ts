@@ -11,6 +11,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { takeViolations } from './violations.ts';
 
 /** What a finished file may take to let go of its sockets, threads and timers before it is said to leak. */
 const LEAK_GRACE_MS = Number(process.env.LEAK_GRACE_MS ?? 10_000);
@@ -84,7 +85,12 @@ export function closeSuite(key: object): void {
   }, LOOK_EVERY_MS);
 }
 
+function reportViolations(): void {
+  for (const violation of takeViolations()) reportProblem(`the product has broken an invariant: ${violation}`);
+}
+
 function endFile(): void {
+  reportViolations();
   const hasPassed = problemCount === 0 && entries.every(({ state }) => state === 'passed');
   const next = goOn;
   if (next === undefined || !hasPassed) process.exit();
@@ -140,6 +146,7 @@ function reportLeaks(types: readonly string[]): void {
 process.once('SIGTERM', () => process.exit(1));
 
 process.on('exit', (code) => {
+  reportViolations();
   const unfinished = entries.filter(({ state }) => state === 'registered' || state === 'started');
   const hasFailed = entries.some(({ state }) => state === 'failed');
   for (const entry of unfinished) reportProblem(unfinishedText(entry));

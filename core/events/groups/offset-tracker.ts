@@ -7,7 +7,7 @@
  * does not grow with the millions that pass while one event runs; the consumer's credits bound them.
  */
 
-import { invariant } from '../../kit/assert.ts';
+import { InvariantViolation, invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
 import { OffsetJumps } from '../records/offset-jumps.ts';
 
@@ -69,7 +69,8 @@ export class OffsetTracker {
 
   /** Records that the event at `offset` is next. @returns false if it was settled before a restart: do not deliver it */
   deliver(offset: number): boolean {
-    invariant(offset >= this.#position, 'E15: deliveries of a partition ascend', { offset, position: this.#position });
+    if (offset < this.#position)
+      throw new InvariantViolation('E15: deliveries of a partition ascend', { offset, position: this.#position });
     const isSettled = this.#ahead.length > 0 && this.#wasSettled(offset);
     this.#position = offset + 1;
     const { size } = this.#runs;
@@ -115,6 +116,7 @@ export class OffsetTracker {
         next = offset + 1;
       }
     }
+    invariant(first !== null || offsets.length >= this.#unsettledCount, 'E15: a position passes no unsettled delivery');
     if (first !== null && next < this.#position) ahead.push([next, this.#position]);
     for (const [begin, end] of this.#ahead) join(ahead, Math.max(begin, this.#position), end);
     return { offset: first ?? this.#position, ahead };

@@ -157,7 +157,7 @@ export class PendingEvent implements DueItem {
   get delivery(): Delivery {
     if (this.#delivery !== null) return this.#delivery;
     const text = this.stored?.text ?? null;
-    invariant(text !== null, 'E80: an event is in memory as a delivery or as its stored text', {});
+    invariant(text !== null, 'E80: an event is in memory as a delivery or as its stored text');
     this.#delivery = deliveryIn(text);
     return this.#delivery;
   }
@@ -217,13 +217,14 @@ export class StatusCounts {
   readonly withCredit = new Tally() as ByStatus;
   stored = 0;
   storedBytes = 0;
+  /** Called before `move` throws. Some callers take any error for the end of the pipeline, and would hide this one. */
+  onViolation: (violation: InvariantViolation) => void = () => {};
 
   /** @throws InvariantViolation if the table has no such transition */
   move(event: PendingEvent, input: Input): void {
     const from = event.row;
     const to = from.next.get(input);
-    if (to === undefined)
-      throw new InvariantViolation('E1: an event follows the table of statuses', { from: from.status, input });
+    if (to === undefined) throw this.#violation({ from: from.status, input });
     event.row = to;
     this.events.add(from, -1);
     this.events.add(to, 1);
@@ -252,6 +253,12 @@ export class StatusCounts {
   get held(): number {
     const { events } = this;
     return 0 - events.new - events.done - events.armed - events.overdue;
+  }
+
+  #violation(seen: { readonly from: Status; readonly input: Input }): InvariantViolation {
+    const violation = new InvariantViolation('E1: an event follows the table of statuses', seen);
+    this.onViolation(violation);
+    return violation;
   }
 
   #countStored({ stored }: PendingEvent, sign: 1 | -1): void {

@@ -11,7 +11,7 @@
  * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
  */
 
-import { invariant } from '../../kit/assert.ts';
+import { type InvariantViolation, invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { type Instant, isExpired, timesOf } from '../envelope/event-times.ts';
@@ -30,6 +30,7 @@ import { IndexPlan, type IndexPolicy, LONG_WAIT_MS } from './index-plan.ts';
 import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
 import { PendingEvent, type Status, StatusCounts } from './pending-event.ts';
 import type { Retry } from './poison.ts';
+import { checkScheduler } from './scheduler-invariants.ts';
 import type { LimiterMember } from './shared-limiter.ts';
 import { type KeyAddress, PendingTimer, Timers } from './timers.ts';
 import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
@@ -144,7 +145,9 @@ export class Scheduler {
   /** Wall time minus elapsed time, as last seen. */
   #clockOffsetMs: number | null = null;
 
-  constructor(settings: Partial<SchedulerSettings> = {}) {
+  /** @param onViolation  see `StatusCounts` */
+  constructor(settings: Partial<SchedulerSettings> = {}, onViolation?: (violation: InvariantViolation) => void) {
+    if (onViolation !== undefined) this.#counts.onViolation = onViolation;
     this.timers = new Timers(this.#counts, this.#due);
     this.configure(settings);
   }
@@ -750,6 +753,15 @@ export class Scheduler {
     return { dropped, isBusy: events.size < theirs.length };
   }
 
+  /** For tests: see scheduler-invariants.ts. @returns how many events it has visited */
+  checkAll(): number {
+    const ready = new Set(this.#ready.items());
+    const isListed = (queue: KeyQueue): boolean =>
+      this.#passing.has(queue) || (this.#fair === null ? ready.has(queue) : queue.isReady);
+    const due = this.#due.items;
+    return checkScheduler({ counts: this.#counts, queues: this.#queues, due, parked: this.#parked, isListed });
+  }
+
   get #active(): number {
     const { running, stale, revoked } = this.counts;
     return running + stale + revoked;
@@ -1019,6 +1031,8 @@ export class Scheduler {
   /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
   #start(first: PendingEvent, max: number, now: Instant, taken: PendingEvent[]): void {
     const queue = queueOf(first);
+    invariant(queue.active === 0, 'E23: a key starts nothing while one of its events runs');
+    invariant(queue.cursor === first, "E23: a key's events start in their order");
     const { elapsedMs } = now;
     let count = 1;
     let { next } = first;
@@ -1061,6 +1075,7 @@ export class Scheduler {
     this.#counts.move(event, input);
     const queue = queueOf(event);
     if (wasActive) queue.active -= 1;
+    invariant(queue.active >= 0, 'E1: an attempt ends once');
     return queue;
   }
 

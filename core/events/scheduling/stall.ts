@@ -10,6 +10,7 @@ import type { OverdueTimers } from './timers.ts';
  * - `suspects`: the process has ended repeatedly, so the events that were in flight run one at a time.
  * - `no-room`: waiting events have used up `inFlightMax`, and cannot move to the index.
  * - `slots-busy`: all slots are occupied by calls that don't finish.
+ * - `internal-error`: Threadkeeper has found a bug in itself, and has halted the pipeline until the process restarts.
  */
 export const STALL_CAUSES = [
   'source-failed',
@@ -19,6 +20,7 @@ export const STALL_CAUSES = [
   'suspects',
   'no-room',
   'slots-busy',
+  'internal-error',
 ] as const;
 
 export interface Stall {

@@ -18,6 +18,7 @@
  * Every method throws the store's `StoreDamageError`.
  */
 
+import { invariant } from '../../kit/assert.ts';
 import { LabelIndex } from '../labels/label-index.ts';
 import { DELAYED_LABEL, type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
 import { type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
@@ -413,6 +414,7 @@ export class KeyStore {
       this.#store.set(`x${JSON.stringify(deliveryIn(before).key)}${place}`, null);
       this.#store.set(`w${place}`, null);
       counts.delayed -= 1;
+      invariant(counts.delayed >= 0, 'E323: the store removes only delayed events that it has counted');
       counts.bytes -= ENTRY_BYTES + before.length;
     }
     if (!isDelayed) return this.#store.set(`q${place}`, text);
@@ -431,6 +433,7 @@ export class KeyStore {
     // Also above the ids of a pack's empty lines.
     this.counts.nextId = Math.max(this.counts.nextId, record.id + lineCountOf(record.text ?? ''));
     counts.backlog.events += more;
+    invariant(counts.backlog.events >= 0, 'E323: the store removes only waiting events that it has counted');
     counts.backlog.bytes += bytes;
     counts.bytes += bytes;
   }
@@ -517,6 +520,8 @@ export class KeyStore {
     counts.keys += sign;
     counts.bytes += sign * keyBytes(key, text);
     if (dueMs !== null) counts.timers += sign;
+    invariant(counts.keys >= 0, 'E323: the store removes only keys that it has counted');
+    invariant(counts.timers >= 0, 'E323: the store removes only timers that it has counted');
   }
 
   #countsOf(partition: number): PartitionCounts {

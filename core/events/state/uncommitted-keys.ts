@@ -18,6 +18,11 @@ export class UncommittedKeys {
     this.committed = committed;
   }
 
+  /** How many keys have a result that is not committed. */
+  get size(): number {
+    return this.#staged.size;
+  }
+
   latest(key: string): string | null {
     const staged = this.#staged.get(key);
     return staged === undefined ? this.committed(key) : staged.text;

@@ -13,6 +13,7 @@
  * Most tasks end within milliseconds. So the newest ready tasks are kept in memory instead, until `flush`.
  */
 
+import { invariant } from '../../kit/assert.ts';
 import { namesFrom, type OrderedStore } from '../store/ordered-store.ts';
 import { DEFAULT_PRIORITY, type Lane, limiterTag, STAMPS_PER_MS, tenantOf } from '../tenants/lane.ts';
 import { LaneIndex } from '../tenants/lane-index.ts';
@@ -258,6 +259,8 @@ export class TaskIndex {
       requests.set(request.pipeline, (requests.get(request.pipeline) ?? 0) + sign);
       counts.tasks.requests = [...requests].filter(([, count]) => count > 0);
     }
+    const { open, ended, dead } = counts.tasks;
+    invariant(Math.min(open, ended, dead) >= 0, 'E323: the store removes only tasks that it has counted');
   }
 
   #positions(stem: string, from: string, limit: number): string[] {

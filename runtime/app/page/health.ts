@@ -49,6 +49,7 @@ const ADVICE: Readonly<Record<Stall['cause'], string>> = {
   suspects: 'Wait. If one of them ends the process, it becomes a dead letter after its attempts.',
   'no-room': 'Raise stateMiB or inFlightMax, or release parked events.',
   'slots-busy': 'Raise concurrency, or lower timeoutMs.',
+  'internal-error': 'Restart the process, and report the bug with the stack from the log.',
 };
 
 const TABS: Readonly<Partial<Record<Stall['cause'], Pick<Finding, 'tab'>>>> = {

@@ -36,7 +36,7 @@ export const HEALTH_CHECKS: ReadonlyMap<string, readonly HealthCheck<ReplicaView
 ]);
 
 /** The other causes pass by themselves, and keeping clients away would not help. */
-const LASTING_STALLS: readonly string[] = ['source-failed', 'no-room'];
+const LASTING_STALLS: readonly string[] = ['source-failed', 'no-room', 'internal-error'];
 
 /** One for each generator and one for each pipeline; none if the main thread did not answer in time. */
 export function pipelineChecks(runtime: Pick<RuntimeReport, 'pipelines'> | null): readonly HealthCheck<unknown>[] {

@@ -17,6 +17,7 @@ import {
 } from '../../../../core/events/groups/position-note.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { groupPath, notedPath, OWN_TOPICS_PATH } from '../../../../core/events/topics/names.ts';
+import { invariant } from '../../../../core/kit/assert.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { scanPartition } from '../consume/topic-scan.ts';
@@ -75,7 +76,12 @@ export class PositionNotes {
     return this.#marked?.isClosed === false ? null : this.#mark();
   }
 
+  /** Call it before the commit that has the note. */
   eventOf(note: PositionNote): CloudEvent {
+    const last = this.#unsaved.get(note.partition);
+    // A seek or a new member writes the znode, so its notes have another version.
+    const followsLast = last !== undefined && last.version === note.version && note.version >= 0;
+    invariant(!followsLast || note.offset >= last.offset, 'E391: a position never goes back without a seek');
     return positionEvent(this.#topic, note);
   }
 

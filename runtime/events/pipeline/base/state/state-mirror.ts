@@ -4,15 +4,17 @@
  * Commits of this process are applied directly; all other records are read from the topic. A start reads on from where the store was
  * saved, unless store-trust.ts finds a reason to rebuild it.
  *
- * This is the one place that handles a store that fails (E172). Damage costs a rebuild. After a read error of the machine, the store
- * is opened again at its last save. Meanwhile every read throws, so no caller can mistake that for a missing record. Read inside a
- * step, before the step changes anything: `whenReady` repeats an interrupted step, and `attempt` leaves it to `onLoaded`.
+ * This is the one place that handles a store that fails (E172). Damage costs a rebuild, and so does a broken invariant, which a restart
+ * would find again in the saved store. After a read error of the machine, the store is opened again at its last save. Meanwhile every read
+ * throws, so no caller can mistake that for a missing record. Read inside a step, before the step changes anything:
+ * `whenReady` repeats an interrupted step, and `attempt` leaves it to `onLoaded`.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../../core/events/state/key-store.ts';
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../../core/events/state/record-format.ts';
+import { checkKeyStore } from '../../../../../core/events/state/store-invariants.ts';
 import {
   type Anchor,
   NEW_STORE,
@@ -30,11 +32,13 @@ import {
   StoreDamageError,
   StoreReadError,
 } from '../../../../../core/events/store/ordered-store.ts';
+import { InvariantViolation } from '../../../../../core/kit/assert.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { raceAbort } from '../../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../../kit/retry.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { takeTurn } from '../../../../kit/take-turn.ts';
+import { Recounts, reportToTests, runsExpensiveChecks } from '../../../../kit/test-checks.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import type { ScannedChunk } from '../../../shared/scanned-chunk.ts';
 import { type Seams, systemTimer } from '../../../shared/seams.ts';
@@ -103,6 +107,7 @@ export class StateMirror {
   readonly #listener: MirrorListener;
   readonly #closing = sharedAbort();
   readonly #memory = threadBudget.workAccount(SAVE.usefulBytes(), this.#closing.signal);
+  readonly #recounts = new Recounts(1);
   #store: OrderedStore = memoryStore();
   #records: KeyStore;
   #status: 'unopened' | 'absent' | 'loading' | 'ready';
@@ -231,7 +236,17 @@ export class StateMirror {
       }),
     );
     for (const record of records) this.#listener.onRecord(record);
+    // A store on disk is checked when it closes. Earlier reads would fill its cache, and find the damage that a test has planted.
+    if (!this.isOnDisk && this.#recounts.isDue()) this.#recount();
     this.#saveSoon();
+  }
+
+  #recount(): void {
+    try {
+      if (this.isReady) this.#recounts.onChecked(checkKeyStore(this.#records, this.#store));
+    } catch (error) {
+      if (!(error instanceof StoreDamageError || error instanceof StoreReadError)) this.#onFailure(error);
+    }
   }
 
   /** Removes the bytes of deleted records from the store's files. */
@@ -270,6 +285,7 @@ export class StateMirror {
       const isLate = new Promise((resolve) => late.addEventListener('abort', resolve));
       await Promise.race([this.#readOn(late), isLate]).catch(() => {}); // the next start reads the rest
     }
+    if (runsExpensiveChecks()) this.#recount();
     if (this.isReady && this.#store.unsavedBytes > 0) await this.#write().catch(() => {}); // the same
     this.#status = 'unopened';
     await this.#store.close().catch(() => {});
@@ -323,7 +339,14 @@ export class StateMirror {
 
   /** @throws the error, unless it comes from the store */
   #planRepair(error: unknown): void {
-    if (error instanceof OutdatedStore || error instanceof StoreDamageError) {
+    if (error instanceof InvariantViolation) {
+      reportToTests(error);
+      const { log } = this.#options.seams;
+      log.warn('Threadkeeper has found a bug in itself. Please report it', error.stack);
+      // Without a topic, there is nothing to rebuild the store from.
+      if (this.#options.topic === null) throw error;
+    }
+    if (error instanceof InvariantViolation || error instanceof OutdatedStore || error instanceof StoreDamageError) {
       this.#repair = 'clear';
       return this.#beginLoading(error.message);
     }

@@ -19,13 +19,16 @@ import type { EventInit } from '../../../../../core/events/envelope/envelope.ts'
 import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
 import { FencedError } from '../../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../../core/events/results/reply.ts';
+import { queueOf } from '../../../../../core/events/scheduling/key-queue.ts';
 import { keyBytes } from '../../../../../core/events/state/key-store.ts';
 import { NEVER, type StoreRecord } from '../../../../../core/events/state/record-format.ts';
+import { invariant } from '../../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../../core/kit/fifo.ts';
 import { SerialQueues } from '../../../../../core/kit/serial-queue.ts';
 import { raceAbort } from '../../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../../kit/retry.ts';
+import { runsExpensiveChecks } from '../../../../kit/test-checks.ts';
 import { CauseLog } from '../../../shared/pipeline-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
@@ -45,6 +48,7 @@ import {
   type Commits,
   type HeldCommits,
   lettersOf,
+  recordOf,
 } from './commit.ts';
 import { type DiskRoom, NoRoomError } from './disk-room.ts';
 import { Draft } from './draft.ts';
@@ -108,6 +112,7 @@ export class Committer implements Commits, HeldCommits {
   readonly #publishing = new SerialQueues<unknown>();
   /** How many times each commit was rejected and tried again. */
   readonly #refusals = new WeakMap<Commit, number>();
+  readonly #checksOrder = runsExpensiveChecks();
   /** What the current transaction publishes. */
   #publishes: readonly TopicEvents[] = [];
   /** Elapsed times at which the current transaction began, and since which no commit of offsets has finished. */
@@ -159,7 +164,9 @@ export class Committer implements Commits, HeldCommits {
     const settle = async (): Promise<void> => await intake.subscription.settle(deliveries);
     void settle()
       // The effects are applied. If the propagator forgets the offsets it may deliver the events again, as its guarantee says.
-      .catch((error: unknown) => seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message))
+      .catch((error: unknown) => {
+        if (!intake.haltIfBug(error)) seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
+      })
       .then(() => {
         this.settling -= deliveries.length;
         this.#settlingSinceMs = this.settling === 0 ? null : seams.clock.elapsedMs();
@@ -176,7 +183,10 @@ export class Committer implements Commits, HeldCommits {
 
   /** Starts a transaction if there is work and none is in progress. */
   run(): void {
-    if (this.#busySinceMs === null && this.#hasWork) void this.#run();
+    if (this.#busySinceMs !== null || !this.#hasWork) return;
+    this.#run().catch((error: unknown) => {
+      if (!this.#options.intake.haltIfBug(error)) throw error;
+    });
   }
 
   get #hasWork(): boolean {
@@ -229,7 +239,7 @@ export class Committer implements Commits, HeldCommits {
     return group;
   }
 
-  /** Never rejects. */
+  /** Rejects only with a broken invariant. */
   async #commit(group: readonly Commit[]): Promise<void> {
     const { signal, intake } = this.#options;
     if (group.length === 0 || signal.aborted) return;
@@ -241,7 +251,7 @@ export class Committer implements Commits, HeldCommits {
       await this.#apply(group);
     } catch (error) {
       // Once the sink has closed, the effects may be applied or not, and nothing here needs to know.
-      if (signal.aborted) return;
+      if (intake.haltIfBug(error) || signal.aborted) return;
       const [only] = group;
       if (only !== undefined && group.length === 1) return this.#refuse(only, error);
       await this.#commit(group.slice(0, group.length >>> 1));
@@ -291,6 +301,8 @@ export class Committer implements Commits, HeldCommits {
   async #apply(group: readonly Commit[]): Promise<void> {
     const { writer, intake, room } = this.#options;
     const { kind, mirror } = intake.store;
+    for (const commit of group) requireResults(commit);
+    if (this.#checksOrder) checkOrder(group);
     const { znodes, publishes, draft } = await this.#compose(group);
     const records = draft.records();
     const isStored = records.length > 0 && (await this.#canStore(records));
@@ -457,6 +469,22 @@ export class Committer implements Commits, HeldCommits {
     });
     if (lost.length + undeliverable.length > 0)
       await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // closed
+  }
+}
+
+function requireResults({ events }: Commit): void {
+  for (const { status } of events)
+    invariant(status === 'committing', 'E1: an event is committed once, and only with its result');
+}
+
+/** Only tests run it. */
+function checkOrder(group: readonly Commit[]): void {
+  for (const commit of group) {
+    const [event] = commit.events;
+    if (event === undefined || recordOf(commit) === undefined) continue;
+    const { key, cursor } = queueOf(event);
+    const isOvertaking = cursor !== null && cursor.sequence < event.sequence;
+    invariant(!isOvertaking, 'E83: no state is committed while an earlier event of its key waits', { key });
   }
 }
 

@@ -11,6 +11,7 @@ import { type KeyQueue, queueOf } from '../../../../../core/events/scheduling/ke
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { packed } from '../../../../../core/events/state/packs.ts';
 import { AS_DELAYED, type StoreRecord, type WaitingRecord } from '../../../../../core/events/state/record-format.ts';
+import { invariant } from '../../../../../core/kit/assert.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
@@ -22,7 +23,9 @@ const BYTES_MAX = 4 << 20;
 /** After a refusal, or when the index is full. */
 const AGAIN_MS = 1000;
 
-export type IndexIntake = StoreView & PartitionView & Pick<Intake, 'scheduler' | 'feed' | 'settings' | 'storeBytes'>;
+export type IndexIntake = StoreView &
+  PartitionView &
+  Pick<Intake, 'scheduler' | 'feed' | 'settings' | 'storeBytes' | 'haltIfBug'>;
 
 interface IndexMovesOptions {
   readonly intake: IndexIntake;
@@ -82,6 +85,7 @@ export class IndexMoves {
       if (moves.length > 0) this.movedMs = seams.clock.elapsedMs();
       if (store.kind === 'memory') this.#warnOfLoss(moves);
     } catch (error) {
+      if (intake.haltIfBug(error)) return;
       feed.onCleanedUp(cleared, false);
       for (const { event } of moves) scheduler.index.onNotStored(event, 'later');
       this.#againAtMs = seams.clock.elapsedMs() + AGAIN_MS;
@@ -96,6 +100,7 @@ export class IndexMoves {
     const [settles, alone, toPack]: [Delivery[], StoreRecord[], WaitingRecord[]] = [[], [], []];
     const partitions = new Set(cleared.map(({ partition }) => intake.partitionOf(partition) ?? partition));
     for (const { event, encoded } of moves) {
+      invariant(event.status !== 'done', 'E80: a finished event does not enter the index');
       const mayPack = event.stored === null && encoded.stored.rank !== undefined && store.takesPacks;
       for (const record of encoded.records) {
         if (mayPack && record.type === 'waiting') toPack.push(record);

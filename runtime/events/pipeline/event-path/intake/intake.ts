@@ -23,9 +23,11 @@ import { CANCEL_NOTES } from '../../../../../core/events/scheduling/cancel-marks
 import { Scheduler, type SchedulerSettings } from '../../../../../core/events/scheduling/scheduler.ts';
 import type { PartitionLoad } from '../../../../../core/events/scheduling/task-retry.ts';
 import type { Note, WaitingEvent } from '../../../../../core/events/state/record-format.ts';
+import { InvariantViolation } from '../../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../../core/kit/errors.ts';
 import { raceAbort } from '../../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
+import { reportToTests } from '../../../../kit/test-checks.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { instantOf, type Seams } from '../../../shared/seams.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
@@ -93,6 +95,8 @@ export interface IntakeReader {
   onDropped(partition: number): void;
   /** Marks of cancels have been loaded, which may cover events that the scheduler holds. */
   onMarks(): void;
+  /** Closes the intake too. */
+  close(): Promise<void>;
 }
 
 /** The store, and the room that is left in it. */
@@ -104,7 +108,7 @@ export type PartitionView = Pick<
 >;
 
 export class Intake {
-  readonly scheduler = new Scheduler();
+  readonly scheduler = new Scheduler({}, (violation) => this.haltIfBug(violation));
   readonly gate = new KeyGate();
   readonly subscription: CompleteSubscription;
   readonly store: PipelineStore;
@@ -114,6 +118,8 @@ export class Intake {
   readonly guard: CrashGuard | null;
   /** Increases whenever partitions have been loaded. */
   loads = 0;
+  /** Why the pipeline has halted; null unless an invariant was broken. */
+  halted: Error | null = null;
   readonly #options: IntakeOptions;
   readonly #marks: EndMarks;
   readonly #sharedHomes: Homes | null;
@@ -397,9 +403,26 @@ export class Intake {
     this.#onRoom = null;
   }
 
+  /**
+   * Halts the pipeline if the error is a broken invariant (E402). Its memory can no longer be trusted, so it ends as in a crash: it
+   * commits nothing more, and leaves its partitions to other processes. Call it before you treat an error as a failure or retry it.
+   * @returns whether it is one
+   */
+  haltIfBug(error: unknown): boolean {
+    if (!(error instanceof InvariantViolation)) return false;
+    if (this.halted !== null) return true;
+    const { pipeline, seams } = this.#options;
+    const what = `pipeline ${pipeline} is halted, because Threadkeeper has found a bug in itself: ${error.message}`;
+    this.halted = new Error(`${what}. Restart the process, and please report the bug`, { cause: error });
+    reportToTests(error);
+    seams.log.warn(this.halted.message, error.stack);
+    (this.#reader ?? this).close().catch(() => {}); // the stop closes it again
+    return true;
+  }
+
   /** Leaves the group. Idempotent. */
   async close(): Promise<void> {
-    this.#closing.abort(new Error('the pipeline was closed'));
+    this.#closing.abort(this.halted ?? new Error('the pipeline was closed'));
     this.detach();
     for (const stop of this.#stops.splice(0)) stop();
     this.#onRoom?.();
@@ -420,7 +443,9 @@ export class Intake {
     this.subscription.handovers?.onLeaving((partition) => this.#finish(partition));
     this.#onStarted();
     void this.#load();
-    void this.#pull();
+    this.#pull().catch((error: unknown) => {
+      if (!this.haltIfBug(error)) throw error;
+    });
   }
 
   // Partitions
@@ -448,6 +473,7 @@ export class Intake {
 
   /** Drops the partitions that were taken away or assigned again, by a seek for instance. */
   dropReassigned(): void {
+    if (this.halted !== null) return;
     const assignments = this.subscription.assignments();
     for (const [partition, assignment] of this.#loaded) {
       if (assignments.get(partition) === assignment) continue;
@@ -543,7 +569,7 @@ export class Intake {
     if (isComplete && !this.#mayHaveRedrives && this.store.mirror.isReady) return null;
     this.#loadingSinceMs = this.#options.seams.clock.elapsedMs();
     this.#loading = (isComplete ? this.#loadRedriven() : this.#loadPartitions())
-      .catch(() => {}) // closed
+      .catch((error: unknown) => this.haltIfBug(error)) // otherwise it has closed
       .then(() => {
         this.#loading = this.#loadingSinceMs = null;
         void this.#load();
@@ -719,7 +745,7 @@ export class Intake {
       this.#arriving = pulled;
       return this.topic.schema === null ? pulled : await this.topic.read(pulled);
     } catch (error) {
-      if (this.#closing.signal.aborted) return null;
+      if (this.haltIfBug(error) || this.#closing.signal.aborted) return null;
       this.#pullProblem = new PluginError(pipeline, 'propagator', error).message;
       if (this.#pullProblem !== problem) seams.log.warn(this.#pullProblem);
     } finally {

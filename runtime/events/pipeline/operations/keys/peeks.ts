@@ -321,6 +321,7 @@ export class Peeks {
     const { services, closing } = this.#running;
     for (let sink = this.#sinkNow; ; sink = this.#sinkNow) {
       if (sink?.isRunning) return sink;
+      if (sink?.intake.halted) throw sink.intake.halted;
       if (closing.signal.aborted || this.#states.isClosed)
         throw new RequestError('closed', `pipeline ${this.#config.name} was closed`);
       await services.seams.clock.wait(SINK_POLL_MS, closing.signal).catch(() => {}); // closed

@@ -238,7 +238,7 @@ export class Pipeline {
     this.resume();
     this.#source?.pause();
     this.#state = 'draining';
-    const inTime = await isBefore(late, this.#untilDrained());
+    const inTime = (await isBefore(late, this.#untilDrained())) && !this.intake?.halted;
     // The pipeline may have been paused, resumed or closed meanwhile.
     if (inTime && this.#isDraining) this.#state = 'drained';
     return inTime;
@@ -318,6 +318,7 @@ export class Pipeline {
   async finishRunning(late: AbortSignal, boundMs: number): Promise<boolean> {
     const sink = this.#sink;
     if (sink === null) return true;
+    if (sink.intake.halted !== null) return false;
     sink.pause();
     const isInTime = await isBefore(late, sink.untilHandlersFinish());
     const { unfinished } = sink;

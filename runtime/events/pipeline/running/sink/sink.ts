@@ -30,7 +30,9 @@ import type { TimelineEntry } from '../../../../../core/events/timeline/entry.ts
 import { presentEntries } from '../../../../../core/events/timeline/present.ts';
 import type { TaskStage } from '../../../../../core/hooks/key-access.ts';
 import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
+import { invariant } from '../../../../../core/kit/assert.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
+import { Recounts } from '../../../../kit/test-checks.ts';
 import { instantOf, type Seams } from '../../../shared/seams.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
@@ -149,6 +151,7 @@ export class Sink implements IntakeReader {
   /** Default: the handler's limiter, if it has one. */
   readonly #limiterOf: (name?: string) => LimiterMember | null;
   readonly #closing = sharedAbort();
+  readonly #recounts = new Recounts(1 / 4);
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
   /** `intake.loads` as `#followLoads` last saw it. */
   #loads = 0;
@@ -246,7 +249,12 @@ export class Sink implements IntakeReader {
   #onOutcomes(outcomes: readonly Outcome[]): void {
     if (this.#closing.signal.aborted) return;
     const { outage } = this.#executor;
-    this.#executor.onOutcomes(outcomes);
+    try {
+      this.#executor.onOutcomes(outcomes);
+    } catch (error) {
+      if (!this.intake.haltIfBug(error)) throw error;
+      return;
+    }
     if (outage === null && this.#executor.outage !== null) this.#monitor.look();
     this.onChange();
   }
@@ -424,6 +432,7 @@ export class Sink implements IntakeReader {
 
   /** Why it is stalled. Null if it is making progress, paused or idle. */
   stall(): Stall | null {
+    if (this.intake.halted !== null) return { cause: 'internal-error', detail: this.intake.halted.message };
     if (this.isPaused || !this.#isAttached) return null;
     const { runner, seams } = this.#options;
     const { intake } = this;
@@ -473,6 +482,8 @@ export class Sink implements IntakeReader {
 
   /** Attaches it to the intake, and lets events flow. */
   run(): void {
+    // The halt outlives a reload, like the scheduler.
+    if (this.intake.halted !== null) return void this.close().catch(() => {}); // the stop closes it again
     const { handler, inFlightMax, timeoutMs, hasState, runner, replies, seams } = this.#options;
     const { setAsideMax, stateMiB, backlogMiB } = handler;
     const { order: by, limits } = runner;
@@ -573,6 +584,7 @@ export class Sink implements IntakeReader {
 
   /** @returns how many events it held, once the cancel is durable; null if it cannot cancel now, and has done nothing */
   async cancel(selection: CancelSelection): Promise<number | null> {
+    if (this.intake.halted !== null) throw this.intake.halted;
     const ends = this.isRunning ? await this.#cancels.ends() : null;
     if (ends === null || !this.isRunning) return null;
     const outcomes: boolean[] = [];
@@ -623,6 +635,7 @@ export class Sink implements IntakeReader {
           return this.#change();
         },
       });
+      if (this.intake.halted !== null) throw this.intake.halted;
       this.#options.replies.onErased(keys);
     } finally {
       this.#isErasingEntries = false;
@@ -699,7 +712,7 @@ export class Sink implements IntakeReader {
   /** Running events end with their thread. Closes the intake too, if it is attached. Idempotent. */
   async close(): Promise<void> {
     const { runner, writer } = this.#options;
-    this.#closing.abort(new Error('the pipeline was closed'));
+    this.#closing.abort(this.intake.halted ?? new Error('the pipeline was closed'));
     this.#alarm?.abort.abort();
     this.#monitor.close();
     this.#wake();
@@ -728,6 +741,21 @@ export class Sink implements IntakeReader {
   /** Does everything that can be done now. Every change ends here. */
   onChange(): void {
     if (!this.isRunning) return;
+    try {
+      if (this.#recounts.isDue()) this.#recount();
+      this.#runSteps();
+    } catch (error) {
+      if (!this.intake.haltIfBug(error)) throw error;
+    }
+  }
+
+  #recount(): void {
+    this.#recounts.onChecked(this.#scheduler.checkAll());
+    const uncommitted = this.unfinished === 0 && this.#committer.isIdle ? this.intake.store.keys.size : 0;
+    invariant(uncommitted === 0, 'E83: a key has uncommitted state only while a commit waits', { uncommitted });
+  }
+
+  #runSteps(): void {
     const { intake } = this;
     const now = instantOf(this.#options.seams.clock);
     const pass: Pass = { waitsForDisk: false, mayStart: false, isBlocked: false, indexMs: null };

@@ -1,0 +1,43 @@
+/**
+ * The switch for invariants that are too expensive for production, and the way a violation reaches the test that caused it.
+ *
+ * The project's tests set this variable to a file (test/support/violations.ts), so their threads and child processes have it too.
+ * It is no setting: its name lacks the prefix of those.
+ */
+
+import { appendFileSync } from 'node:fs';
+import type { InvariantViolation } from '../../core/kit/assert.ts';
+
+export const VIOLATIONS_FILE_VARIABLE = 'TK_TEST_VIOLATIONS_FILE';
+
+/** Ask once and keep the answer: reading the environment is slow. */
+export function runsExpensiveChecks(): boolean {
+  return process.env[VIOLATIONS_FILE_VARIABLE] !== undefined;
+}
+
+/** Call it wherever a violation is caught. Otherwise a test could pass, because the product has recovered. */
+export function reportToTests(violation: InvariantViolation): void {
+  const file = process.env[VIOLATIONS_FILE_VARIABLE];
+  if (file !== undefined) appendFileSync(file, `${JSON.stringify(violation.stack ?? violation.message)}\n`);
+}
+
+/** Spaces out a check that visits a whole structure, so that its cost for each change does not grow with that structure. */
+export class Recounts {
+  readonly #isOn = runsExpensiveChecks();
+  readonly #changesPerItem: number;
+  #changesLeft = 0;
+
+  constructor(changesPerItem: number) {
+    this.#changesPerItem = changesPerItem;
+  }
+
+  /** Counts a change. Always false in production. */
+  isDue(): boolean {
+    return this.#isOn && --this.#changesLeft < 0;
+  }
+
+  /** @param items  how many the check has visited */
+  onChecked(items: number): void {
+    this.#changesLeft = Math.floor(items * this.#changesPerItem);
+  }
+}
