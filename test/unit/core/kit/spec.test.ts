@@ -25,6 +25,21 @@ spec('numbers each entry once, without a gap', () => {
   }
 });
 
+spec('gives each rule on events one number and a name, and has every such rule that the product cites', () => {
+  const rules = [...specText.matchAll(/^\| (E\d+) \| (\*\*.+?\.\*\* )?/gm)];
+  const numbers = rules.map(([, number]) => number);
+  const unnamed = rules.filter(([, , name]) => name === undefined).map(([, number]) => number);
+  assert.equal([unnamed, numbers], [[], [...new Set(numbers)]]);
+  const unknown = listProjectFiles(root)
+    .filter((path) => /^((core|runtime|plugins)\/.*\.ts|core\/SPEC\.md|ARCHITECTURE\.md)$/.test(path))
+    .flatMap((path) =>
+      [...readFileSync(`${root}/${path}`, 'utf8').matchAll(/\bE\d{1,3}\b/g)]
+        .filter(([number]) => !numbers.includes(number))
+        .map(([number]) => `${path}: ${number}`),
+    );
+  assert.equal(unknown, []);
+});
+
 spec('names files that exist, each so that only one can be meant', () => {
   const files = listProjectFiles(root);
   const named = [...specText.matchAll(/`([\w/.-]+\.ts)`/g)].map(([, name = '']) => name);
