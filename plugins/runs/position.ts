@@ -1,9 +1,12 @@
 /** Where a run is, in a few words: what the web page lists, filters and groups runs by. */
 
+import { isOwned } from './owner.ts';
 import { hasEnded, labelOf, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
 
 /** Begins the name of an undo in `steps`. */
 export const UNDO_OF = 'the undo of ';
+/** The message of workflow/replay/fit.ts that has such advice. */
+const VERSION_ADVICE = /^the code .*, retry it with version (\d+)$/;
 const NAMES_MAX = 20;
 export const ERROR_CHARS_MAX = 300;
 
@@ -16,6 +19,10 @@ export interface RunPosition {
   readonly undos: readonly string[];
   /** The run's error, or else that of a step that waits for its next attempt. */
   readonly error?: string | undefined;
+  /** The version that its hold advises for a retry. */
+  readonly retryVersion?: number | undefined;
+  /** Set for a child of `child`. */
+  readonly isChild?: true | undefined;
 }
 
 export function positionOf(run: WorkflowRun | undefined): RunPosition | undefined {
@@ -29,6 +36,8 @@ export function positionOf(run: WorkflowRun | undefined): RunPosition | undefine
     steps: firstNames(open.map(placeOf)),
     undos: firstNames(toUndo.reverse().map(({ name }) => name)),
     error: error?.slice(0, ERROR_CHARS_MAX),
+    retryVersion: advisedVersionOf(run),
+    isChild: isOwned(run.event) || undefined,
   };
 }
 
@@ -42,6 +51,12 @@ export function causeOf(error: string, key: string): string {
     .replace(word, '…')
     .replace(/ \(number \d+\)/g, '')
     .replace(/[\w-]+/g, (found) => (found.replace(/\D/g, '').length > 3 ? '…' : found));
+}
+
+/** A parent's error quotes that of its child, whose advice is not for the parent. */
+function advisedVersionOf({ phase, error = '' }: WorkflowRun): number | undefined {
+  const [, version] = VERSION_ADVICE.exec(error) ?? [];
+  return phase === 'held' && version !== undefined ? Number(version) : undefined;
 }
 
 function isOpen({ status, undo }: StepRecord): boolean {

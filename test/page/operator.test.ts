@@ -41,6 +41,25 @@ const mail = defineJob({
   },
 });
 
+const courier = { isDown: true };
+const pickup = defineWorkflow({
+  name: 'pickups',
+  version: 1,
+  retry: { attempts: 1, thenEveryMs: DAY_MS },
+  run: (_, { step }) =>
+    step('book', () => {
+      if (courier.isDown) throw new Error('the courier responded with 503');
+    }),
+});
+const returned = defineWorkflow({
+  name: 'returns',
+  version: 2,
+  async run({ data }, { version, step, child, waitFor }) {
+    if (version >= 2) await step('check for fraud', () => 'fine');
+    await (data === 'by courier' ? child('pick up', pickup) : waitFor('arrived'));
+  },
+});
+
 const placed = Object.entries(COURSES)
   .flatMap(([course, count]) => Array.from({ length: count }, () => course))
   .map((course, at) => ({ course, key: `order-${1000 + ((at * 7) % 50)}` }));
@@ -81,7 +100,11 @@ async function look(name: string, ...parts: readonly Locator[]): Promise<void> {
 }
 
 t.before(async () => {
-  const pipelines = [order, mail].map((handler) => ({ name: handler.name, topic: handler.name, handler }));
+  const pipelines = [order, mail, returned, pickup].map((handler) => ({
+    name: handler.name,
+    topic: handler.name,
+    handler,
+  }));
   served = await servePage({ propagator: 'log', timeline: { keepMs: DAY_MS }, pipelines });
   shop.isDeployBroken = true;
   await Promise.all(placed.map(({ key, course }) => orders().start(course, { key })));
@@ -254,6 +277,74 @@ t('a cancel by step spares the orders whose approval is stored, whether or not i
   await eventually(async () => (await orders().counts({ by: 'phase' })).suspended === keys.length);
   await Promise.all(keys.map(approveAndCancel));
   assert.equal(shop.refunded, []);
+});
+
+t('you follow a held run to its child, which says when it is tried again, and retry both from there', async () => {
+  const returns = runsOf(served.runtime, returned);
+  await returns.start('by courier', { key: 'return-7' });
+  await returns.send('return-7', 'label printed', { copies: 2 });
+  await open('key?key=return-7');
+  const steps = page.getByRole('list', { name: 'Steps' });
+  await steps.getByText('Its child is held').waitFor();
+  const unread = page.getByRole('region', { name: 'Unread events' });
+  await unread.getByText('{"copies":2}').waitFor();
+  const child = steps.getByRole('link', { name: /^return-7~pick up~/ });
+  await assertAccessible(page);
+  await look('parent', child, unread);
+  await child.click();
+  await page.getByText('Child of').getByRole('link', { name: 'return-7', exact: true }).waitFor();
+  await steps.getByText(/Held; it is tried again in/).waitFor();
+  await look('child', page.locator('.run > .cause'));
+  await click('Cancel run');
+  await page.getByText("A child's parent gets an error.").waitFor();
+  await look('cancel-child');
+  await click('Close');
+  await open('pipelines');
+  await link('1 run of returns').waitFor();
+  await look('opening-children');
+  await page.goBack();
+  courier.isDown = false;
+  await confirm(page, 'Retry');
+  await returns.result('return-7');
+  await page.getByText('Child of').getByRole('link').click();
+  await page.getByRole('region', { name: 'Timeline' }).getByText('Run done').waitFor();
+  await unread.getByText('label printed').waitFor();
+  await look('parent-done');
+});
+
+t('you give a version to the runs whose holds advise it, and to no other', async () => {
+  const returns = runsOf(served.runtime, returned);
+  const keys = ['return-1', 'return-2', 'return-3'];
+  const until = (key: string, phase: string) => eventually(async () => (await returns.get(key))?.phase === phase);
+  for (const key of keys) {
+    await returns.start('by post', { key });
+    await until(key, 'suspended');
+    // As if its deploy had forgotten to raise the version.
+    await served.runtime.setState('returns', key, { state: { ...(await returns.get(key)), version: 1 } });
+    await returns.send(key, 'arrived');
+    await until(key, 'held');
+  }
+  courier.isDown = true;
+  await returns.start('by courier', { key: 'return-4' });
+  await until('return-4', 'held');
+  await open('key?key=return-1');
+  await page.getByRole('button', { name: 'Retry with version 2' }).waitFor();
+  await look('misfit-run', page.getByRole('button', { name: 'Retry with version 2' }));
+  await confirm(page, 'Retry with version 2');
+  await returns.result('return-1');
+  await open('runs?pipeline=returns&phase=held');
+  await lists(['return-2', 'return-3', 'return-4']);
+  await look('misfits', page.getByRole('button', { name: 'Retry with version 2' }).first());
+  courier.isDown = false;
+  await click('Retry all that match with version 2');
+  await page.getByText('This covers 2 held runs.').waitFor();
+  await look('retry-with-version');
+  await click('Retry 2 runs with version 2');
+  await lists(['return-4']);
+  await page.getByText('2 of 2 runs retried.').waitFor();
+  await click('Close');
+  for (const key of keys) await returns.result(key);
+  assert.is((await returns.get('return-4'))?.phase, 'held');
 });
 
 t.run();

@@ -89,7 +89,13 @@ export const RUN_SEARCH_REQUESTS = {
       const chosen = (await matchingRuns(host, pipeline, entries, filter)).filter((run) =>
         to === 'retry' ? run.canRetry : isCancelledWithAll(run, filter.status ?? filter.phase),
       );
-      const runs = chosen.map(({ phase, undos, isJob }) => ({ phase, undos, isJob }));
+      const runs = chosen.map(({ phase, undos, isJob, isChild, retryVersion }) => ({
+        phase,
+        undos,
+        isJob,
+        isChild,
+        retryVersion,
+      }));
       return { entries: chosen.map(({ key }) => key), runs, next, untilMs: filter.untilMs };
     },
   ),

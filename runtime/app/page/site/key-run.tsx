@@ -44,7 +44,7 @@ interface RunState extends Progress {
   readonly version?: number;
   readonly isJob?: true;
   readonly startedAtMs?: number;
-  readonly event?: { readonly data?: unknown };
+  readonly event?: { readonly data?: unknown; readonly workflowowned?: string };
   readonly parent?: { readonly pipeline: string; readonly key: string };
   readonly early?: readonly {
     readonly atMs: number;
@@ -115,7 +115,7 @@ export function Run({ run, phase, address, children }: RunProps): JSX.Element {
       </p>
       {parent !== undefined && (
         <p>
-          Called by <KeyLink name={parent.key} /> in {parent.pipeline}
+          {run.event?.workflowowned ? 'Child of' : 'Called by'} <KeyLink name={parent.key} /> in {parent.pipeline}
         </p>
       )}
       {run.dueAtMs !== undefined && (
@@ -289,7 +289,8 @@ export function progressOf({
   hasLost,
 }: Step): string {
   const due = dueAtMs === undefined ? null : distanceText(dueAtMs);
-  if (isHeld && kind === undefined && due !== null) return `Held; it is tried again ${due}`;
+  if (isHeld && due !== null) return `Held; it is tried again ${due}`;
+  if (isHeld && kind === 'child') return 'Its child is held';
   if (isHeld) return 'Held until you retry or cancel the run';
   if (status === 'pending' && kind === 'waitFor') return `Waits for this event${due ? `; times out ${due}` : ''}`;
   if (status === 'pending' && kind === 'call') return 'Waits for the reply';

@@ -16,7 +16,7 @@ const ACTIONS = {
 type ActionName = keyof typeof ACTIONS;
 
 /** What a dialog needs to know of a run. */
-type Affected = Pick<ListedRun, 'phase' | 'undos' | 'isJob'>;
+type Affected = Pick<ListedRun, 'phase' | 'undos' | 'isJob' | 'isChild' | 'retryVersion'>;
 
 const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts once you resume the pipeline.';
 
@@ -37,8 +37,8 @@ interface OneProps {
 
 export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps): JSX.Element {
   const [isStored, setStored] = useState(false);
-  const act = (action: ActionName) => async (): Promise<void> => {
-    const { changed, stored } = await change(action, { pipeline, keys: [run.key] });
+  const act = (action: ActionName, version?: number) => async (): Promise<void> => {
+    const { changed, stored } = await change(action, { pipeline, keys: [run.key], version });
     setStored(stored > 0);
     if (changed + stored === 0)
       throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued, or is gone.`);
@@ -57,16 +57,24 @@ export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps
           <RetryEffect runs={[run]} />
         </Repair>
       )}
+      {run.retryVersion !== undefined && (
+        <Repair label={`Retry with version ${run.retryVersion}`} act={act('retry', run.retryVersion)}>
+          {subject}
+          <VersionEffect version={run.retryVersion} />
+        </Repair>
+      )}
       {run.canCancel && (
         <Repair label="Cancel run" kind="danger" act={act('cancel')}>
           {subject}
           <CancelEffect runs={[run]} />
+          <ParentEffect runs={[run]} />
         </Repair>
       )}
       {run.canSkipUndo && !(isInList && run.canCancel) && (
         <Repair label="Cancel without undo" kind="danger" act={act('skipUndo')}>
           {subject}
           <SkipUndoEffect runs={[run]} />
+          <ParentEffect runs={[run]} />
         </Repair>
       )}
       {isStored && run.canCancel && <p role="status">{STORED_TEXT}</p>}
@@ -87,6 +95,24 @@ function RetryEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Elem
       )}
     </>
   );
+}
+
+function VersionEffect({ version }: { readonly version: number }): JSX.Element {
+  return (
+    <p>
+      A run gets version {version}, and continues on the path that the code has for that version. Use this if it began
+      on that path, under a deploy that forgot to raise the version. If it began on the old path, keep that path in the
+      code, and use Retry instead.
+    </p>
+  );
+}
+
+function ParentEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element | null {
+  return runs.some(({ isChild }) => isChild) ? (
+    <p>
+      <b>A child's parent gets an error.</b> Unless it catches that, the parent fails, and undoes its own steps.
+    </p>
+  ) : null;
 }
 
 function CancelEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
@@ -139,6 +165,8 @@ function tally(names: readonly string[]): readonly (readonly [name: string, coun
 
 interface ManyProps {
   readonly action: ActionName;
+  /** For a retry: it covers only the runs whose holds advise this version, and gives it to them. */
+  readonly version?: number | undefined;
   /** The parameters of the list. */
   readonly filter: Params;
   /** Null: all that match. A cancel without undo is only for ticked runs. */
@@ -151,7 +179,7 @@ interface ManyProps {
 export function ChangeMany(props: ManyProps): JSX.Element {
   const { action, ticked, onDone, onClose } = props;
   const [dialog, setDialog] = useState<'closed' | 'open' | 'done'>('closed');
-  const label = `${ACTIONS[action].verb} ${ticked === null ? 'all that match' : 'selected'}${suffixOf(action)}`;
+  const label = `${ACTIONS[action].verb} ${ticked === null ? 'all that match' : 'selected'}${suffixOf(props)}`;
   const done = (): void => {
     setDialog((before) => (before === 'open' ? 'done' : before));
     onDone();
@@ -174,7 +202,8 @@ export function ChangeMany(props: ManyProps): JSX.Element {
   );
 }
 
-function suffixOf(action: ActionName): string {
+function suffixOf({ action, version }: ManyProps): string {
+  if (version !== undefined) return ` with version ${version}`;
   return action === 'skipUndo' ? ' without undo' : '';
 }
 
@@ -185,9 +214,10 @@ interface Selection {
   readonly untilMs: number;
 }
 
-async function select({ action, filter, ticked }: ManyProps, signal: AbortSignal): Promise<Selection> {
+async function select({ action, version, filter, ticked }: ManyProps, signal: AbortSignal): Promise<Selection> {
+  const isCovered = (run: Affected | undefined): boolean => version === undefined || run?.retryVersion === version;
   if (ticked !== null) {
-    const runs = ticked.filter((run) => run[ACTIONS[action].can]);
+    const runs = ticked.filter((run) => run[ACTIONS[action].can] && isCovered(run));
     const untilMs = 1 + Math.max(0, ...runs.map(({ startedAtMs }) => startedAtMs ?? 0));
     return { keys: runs.map(({ key }) => key), runs, untilMs };
   }
@@ -195,8 +225,8 @@ async function select({ action, filter, ticked }: ManyProps, signal: AbortSignal
   const [keys, runs]: [string[], Affected[]] = [[], []];
   for (let rest = {}; ; ) {
     const page = await ask<Page>('runs.select', { ...filter, ...rest, to: action, limit: 500 }, signal);
-    keys.push(...page.entries);
-    runs.push(...page.runs);
+    keys.push(...page.entries.filter((_, at) => isCovered(page.runs[at])));
+    runs.push(...page.runs.filter(isCovered));
     if (page.next === null) return { keys, runs, untilMs: page.untilMs };
     rest = { after: page.next, untilMs: page.untilMs };
   }
@@ -204,7 +234,7 @@ async function select({ action, filter, ticked }: ManyProps, signal: AbortSignal
 
 /** It changes only the runs that it has counted, and that still match the filter. Closing it stops that. */
 function Confirmation(props: ManyProps): JSX.Element {
-  const { action, filter, ticked, onDone } = props;
+  const { action, version, filter, ticked, onDone } = props;
   const { verb, past, kind, Effect } = ACTIONS[action];
   const [closing] = useState(() => new AbortController());
   const [selection, setSelection] = useState<Selection | null>(null);
@@ -219,7 +249,7 @@ function Confirmation(props: ManyProps): JSX.Element {
   const act = async (): Promise<void> => {
     for (let { sent, changed, stored } = progress; sent < keys.length && !closing.signal.aborted; ) {
       const some = keys.slice(sent, sent + CHANGES_AT_ONCE);
-      const counts = await change(action, { ...filter, prefix: undefined, untilMs, keys: some });
+      const counts = await change(action, { ...filter, prefix: undefined, untilMs, keys: some, version });
       changed += counts.changed;
       stored += counts.stored;
       sent += some.length;
@@ -236,10 +266,12 @@ function Confirmation(props: ManyProps): JSX.Element {
             ? `No ${ticked === null ? 'run that matches' : 'selected run'} can be ${past}.`
             : `This covers ${phases.map(([phase, count]) => countText(count, `${phase} run`)).join(', ')}.`}
           {action === 'retry' &&
+            version === undefined &&
             ticked === null &&
             ' It leaves out runs that ended themselves with a NonRetryableError.'}
         </p>
-        {keys.length > 0 && <Effect runs={runs} />}
+        {keys.length > 0 && (version === undefined ? <Effect runs={runs} /> : <VersionEffect version={version} />)}
+        {action !== 'retry' && <ParentEffect runs={runs} />}
         {keys.length > 0 && action !== 'retry' && (filter.phase ?? filter.step) !== undefined && (
           <p>A run that moves on before its cancel arrives is spared.</p>
         )}
@@ -254,7 +286,7 @@ function Confirmation(props: ManyProps): JSX.Element {
       )}
       {progress.sent < keys.length && (
         <Action kind={kind} act={act}>
-          {verb} {countText(keys.length - progress.sent, 'run') + suffixOf(action)}
+          {verb} {countText(keys.length - progress.sent, 'run') + suffixOf(props)}
         </Action>
       )}
     </>

@@ -90,6 +90,7 @@ function changeOf(step: Step, { isHeld }: { readonly isHeld: boolean }): string 
   if (undo !== undefined) return [UNDOS[undo.status], messageOf(undo.error)].filter(Boolean).join(': ');
   if (status !== 'pending')
     return [progressOf(step), status === 'failed' && messageOf(error)].filter(Boolean).join(': ');
+  if (kind === 'child') return error === undefined ? progressOf(step) : 'Held by its child';
   if (error !== undefined && isHeld) return `Held after ${countText(attempts ?? 1, 'attempt')}`;
   if (error !== undefined) return 'Scheduled again';
   return kind === 'waitFor' ? 'Waiting for this event' : kind === 'sleep' ? 'Sleeping' : 'Scheduled';

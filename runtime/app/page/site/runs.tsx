@@ -79,6 +79,10 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
     overviews.again();
   };
   const hasUndos = !list.items?.some(({ isJob }) => isJob);
+  // It stays once it was seen. Otherwise its dialog would vanish with the holds that it ends.
+  const [version, setVersion] = useState<number | undefined>(undefined);
+  const advised = list.items?.find(({ retryVersion }) => retryVersion)?.retryVersion ?? version;
+  if (advised !== version) setVersion(advised);
   const many = { filter: wanted, ticked: ticks.runs, onDone: refresh, onClose: ticks.clear };
   return (
     <div class="runs">
@@ -98,6 +102,7 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
           {isNarrowed && ' Counts ignore step, error and times.'}
         </small>
         <ChangeMany action="retry" {...many} />
+        {version !== undefined && <ChangeMany action="retry" version={version} {...many} />}
         <ChangeMany action="cancel" {...many} />
         {ticks.runs !== null && hasUndos && <ChangeMany action="skipUndo" {...many} />}
       </div>
