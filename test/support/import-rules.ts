@@ -12,6 +12,8 @@ export interface ImportRule {
   readonly except?: readonly string[];
   readonly packages: readonly string[] | 'dependencies';
   readonly typesOf?: readonly string[];
+  /** False closes the package's entry points, which are open to other tests and examples. */
+  readonly doors?: false;
   readonly node: boolean;
 }
 
@@ -142,6 +144,14 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { from: 'examples/order-workflow/', areas: ['examples/order-workflow/'], packages: 'dependencies', node: true },
   { from: 'examples/', areas: [], packages: 'dependencies', node: true },
   { from: 'test/support/', areas: ['core/', 'runtime/', 'test/support/'], packages: ['uvu', 'uvu/assert'], node: true },
+  // The auditor shares no code with the product, and the world's app and its callers have only the entry points.
+  { from: 'test/world/auditor/', areas: ['test/world/auditor/'], packages: [], doors: false, node: false },
+  ...['app', 'work'].map((folder) => ({
+    from: `test/world/${folder}/`,
+    areas: ['test/world/', 'test/simulation/prng.ts'],
+    packages: [],
+    node: false,
+  })),
   { from: 'test/', areas: ['core/', 'runtime/', 'plugins/', 'test/'], packages: 'dependencies', node: true },
 ];
 
@@ -162,7 +172,7 @@ export function importProblem(
   if (typeOnly && rule.typesOf?.includes(specifier)) return undefined;
   if (specifier === 'threadkeeper' || specifier.startsWith('threadkeeper/')) {
     if (from.startsWith('plugins/')) return specifier === 'threadkeeper/plugin' ? undefined : problem;
-    return /^(examples|test)\//.test(from) && DOORS.includes(specifier) ? undefined : problem;
+    return /^(examples|test)\//.test(from) && rule.doors !== false && DOORS.includes(specifier) ? undefined : problem;
   }
   const known = rule.packages === 'dependencies' ? dependencies : rule.packages;
   return known.includes(packageOf(specifier)) ? undefined : problem;

@@ -66,7 +66,7 @@ class Script {
   }
 
   erase(more: Partial<Call<'erase'>> = {}): void {
-    this.call('erase', {}, { pipeline: null, value: { left: ['copies'], found: [] }, ...more });
+    this.call('erase', {}, { pipeline: null, value: { left: [], files: [] }, ...more });
   }
 
   start(id: string, more: Partial<Calls['start'][0]> = {}): void {
@@ -396,7 +396,8 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'no file has what is erased, unless the result says so': {
-    'a file': (s, isBroken) => s.erase({ value: { left: [isBroken ? 'copies' : 'file'], found: ['a'] } }),
+    'a file': (s, isBroken) =>
+      s.erase({ value: { left: [{ kind: 'file', detail: '/a.cut' }], files: [isBroken ? '/a.log' : '/a.cut'] } }),
   },
   'a paused pipeline begins no new work': {
     'an event'(s, isBroken) {

@@ -78,6 +78,8 @@ export type Ending =
   | { readonly type: 'done'; readonly result: Result }
   | { readonly type: 'failed' | 'cancelled' | 'timeout' | 'no-run' };
 
+export type NotErased = { readonly kind: string; readonly detail: string };
+
 type Nothing = Record<never, never>;
 
 /** For each call: what it was given, and what it responds. */
@@ -91,8 +93,8 @@ export interface Calls {
   redrive: [Nothing, unknown];
   pause: [{ readonly only: 'tasks' | undefined }, unknown];
   resume: [Nothing, unknown];
-  /** `left` has the kinds of the result's `left`, and `found` the ids of erased work that a file still had. */
-  erase: [Nothing, { readonly left: readonly string[]; readonly found: readonly string[] }];
+  /** `left` is that of its result. `files` are those that still had the id of erased work. */
+  erase: [Nothing, { readonly left: readonly NotErased[]; readonly files: readonly string[] }];
   /** A subscription to `consume`. */
   consume: [Nothing, unknown];
   follow: [Nothing, readonly Chunk[]];

@@ -10,6 +10,7 @@ import {
   isLasting,
   mayBeBetween,
   mayBeErased,
+  type NotErased,
   overlap,
   possible,
   type Rules,
@@ -56,6 +57,13 @@ function* concurrent(attempts: readonly Attempt[]): Iterable<readonly [Attempt, 
     ];
 }
 
+/** An erase does not cover the data of a job that the running release lacks, and says so. */
+function leavesTopic(left: readonly NotErased[], topic: string): boolean {
+  return left.some(
+    ({ kind, detail }) => ['topics', 'pipeline'].includes(kind) && detail.split(/[ ,.]+/).includes(topic),
+  );
+}
+
 function tenantOf({ key }: Attempt): string {
   return key.slice(0, key.indexOf('/') + 1);
 }
@@ -73,15 +81,20 @@ export const OPERATION_RULES: Rules = {
         if (cause === undefined || !covers(erase, cause) || !isBefore(cause, erase)) continue;
         // Kafka keeps the records, for a consumer or a seek.
         const isReadAgain = seen.as === 'consume' || replaysOf(history, cause, seen).length > 0;
-        if (!(erase.value.left.includes('external') && isReadAgain))
+        const isKept = erase.value.left.some(({ kind }) => kind === 'external') && isReadAgain;
+        if (!isKept && !leavesTopic(erase.value.left, String(cause.pipeline)))
           yield `${seen.id} of ${seen.key} is back as ${seen.as} ${timeOf(seen)}, after the erase ${timeOf(erase)}`;
       }
   },
 
   *'no file has what is erased, unless the result says so'(history) {
     for (const erase of acknowledged(history, 'erase'))
-      if (erase.value.found.length > 0 && erase.value.left.every((kind) => kind === 'copies'))
-        yield `after the erase of ${erase.key} ${timeOf(erase)}: ${erase.value.found.join(', ')}`;
+      for (const file of erase.value.files) {
+        const { left } = erase.value;
+        const [, topic = ''] = /\/(?:events|stores)\/(\w+)/.exec(file) ?? [];
+        if (!leavesTopic(left, topic) && !left.some(({ kind, detail }) => kind === 'file' && detail.includes(file)))
+          yield `after the erase of ${erase.key} ${timeOf(erase)}: ${file}, with ${JSON.stringify(left)}`;
+      }
   },
 
   *'a paused pipeline begins no new work'(history) {

@@ -35,7 +35,12 @@ function* ordersOf(history: History): Iterable<Surveyed> {
     for (const run of survey.runs.order?.got ?? []) {
       const start = startOf(history, run.id);
       if (start === undefined || mayBeErased(history, start, survey)) continue;
-      yield { ...run, survey, start, attempts: history.attempts.filter(({ id }) => id === run.id) };
+      yield {
+        ...run,
+        survey,
+        start,
+        attempts: history.attempts.filter(({ id, began }) => id === run.id && began < survey.began),
+      };
     }
 }
 

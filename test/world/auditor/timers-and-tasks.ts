@@ -66,15 +66,17 @@ function replayTasks(history: History, read: Read): { readonly open: string[]; r
 /** Follows a stream as the manual's browser does. */
 function* faultsInStream(chunks: readonly Chunk[]): Iterable<string> {
   const tasks = new Map<string | null, Chunk[]>();
+  const ended = new Set<string | null>();
   for (const chunk of chunks) {
     const { task, type, data } = chunk;
-    const kept = tasks.get(task) ?? [];
+    const kept = ended.has(task) && type !== 'reset' ? [] : (tasks.get(task) ?? []);
     if (type === 'data' && data !== kept.length) yield `${task} has the chunk ${data} after ${kept.length} others`;
     if (type === 'end' && data === 'done' && kept.length !== CHUNKS) yield `${task} is done with ${kept.length} chunks`;
     if (type === 'data') tasks.set(task, [...kept, chunk]);
     if (type === 'reset') tasks.set(task, kept.slice(0, kept.findIndex(({ id }) => id === data) + 1));
     if (type === 'reset' && task === null) tasks.clear();
-    if (type === 'end') tasks.delete(task);
+    if (type === 'end') ended.add(task);
+    else ended.delete(task);
   }
 }
 

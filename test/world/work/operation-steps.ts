@@ -20,12 +20,7 @@ function idsUnder({ history }: Recorder, erase: Target): string[] {
 }
 
 function filesWith({ thread }: Host, ids: readonly string[]): string[] {
-  return ids.flatMap((id) =>
-    thread.computer.disk
-      .find(id)
-      .filter((path) => path.startsWith(DATA_DIRECTORY))
-      .map((path) => `${id} is in ${path}`),
-  );
+  return ids.flatMap((id) => thread.computer.disk.find(id)).filter((path) => path.startsWith(DATA_DIRECTORY));
 }
 
 export const OPERATION_STEPS: StepKinds = {
@@ -138,7 +133,7 @@ export const OPERATION_STEPS: StepKinds = {
       await recorder.insist(via, { name: 'erase', ...target, given: {} }, async ({ app }, host) => {
         const ids = idsUnder(recorder, target);
         const { left } = await app.erase(tenant === null ? key : { prefix: tenant });
-        return { left: left.map(({ kind }) => kind), found: filesWith(host, ids) };
+        return { left, files: filesWith(host, ids) };
       });
       await read(recorder, via + 1, pipeline, key);
     },
