@@ -20,6 +20,8 @@ export interface TaskSetting<Data = unknown> {
    * and its outcome share one commit. The task must not rely on that result being durable. Default false.
    */
   readonly eager?: boolean | undefined;
+  /** @internal The task goes on from the checkpoint of the last one of its name, so readers keep that one's chunks up to there. */
+  readonly resumes?: boolean | undefined;
   /** Sends a request instead of calling `runTask`. The reply is the task's result. */
   readonly request?: TaskRequest | undefined;
   /** Starts nothing. Redrives the dead letter of this task's `staysOpen` request, or discards it if false. Pass no other field. */

@@ -36,7 +36,8 @@ function isEndedByHand(job: Job): boolean {
 function startRun(turn: Turn, job: Job): void {
   const { nowMs, rules } = turn;
   job.run ??= { status: 'pending', startedAtMs: nowMs, dueAtMs: nowMs };
-  turn.tasks[TASKS.run] = { data: newTask(turn, job), ...taskOf(retryOf(rules, job, 'run'), job.run), eager: true };
+  const begin = job.checkpoint === undefined ? { eager: true } : { resumes: true };
+  turn.tasks[TASKS.run] = { data: newTask(turn, job), ...taskOf(retryOf(rules, job, 'run'), job.run), ...begin };
 }
 
 function continueFailure(turn: Turn, job: Job): void {

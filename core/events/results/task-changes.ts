@@ -79,10 +79,11 @@ export function taskChangesOf(
     if (!hasFields(setting)) throw new RefusedError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     if (typeof setting.redrive === 'boolean' && Object.keys(setting).length === 1)
       return { name, task: null, redrives: setting.redrive };
-    const { progress, ...rest } = setting;
-    const parsed = parseSetting(at, from === 'setState' ? rest : setting);
+    const { progress, resumes, ...rest } = setting;
+    const parsed = parseSetting(at, from === 'setState' ? rest : { ...rest, progress });
     if (progress === undefined) {
       const task = merged(parsed, identify(name, rest.request));
+      if (resumes === true) return { name, task, resumes };
       return rest.eager === true ? { name, task, isEager: true } : { name, task };
     }
     const sent = rest.request !== undefined && { request: read(SENT_REQUEST, rest.request, `${at}.request`) };

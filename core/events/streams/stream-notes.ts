@@ -79,6 +79,18 @@ export function openSpans(records: KeyStore, key: string): ReadonlyMap<string, S
   return new Map(records.notes(range).map(({ name, text }) => [name.slice(range.from.length), JSON.parse(text)]));
 }
 
+/** Of the key's tasks of this name, open or ended. */
+export function lastCheckpointedSpan(
+  records: KeyStore,
+  key: string,
+  task: string,
+): (Span & { readonly kept: ChunkPosition }) | undefined {
+  const notes = (['g', 'h'] as const).flatMap((kind) => records.notes({ ...keyNoteRange(kind, key), limit: Infinity }));
+  const spans = notes.map(({ text }) => JSON.parse(text)).filter((span) => span.task === task && span.kept);
+  const [last] = spans.sort((a, b) => b.kept.sequence - a.kept.sequence);
+  return last?.kept.sequence >= firstSequence(records, key) ? last : undefined;
+}
+
 export function batchesOf(
   records: KeyStore,
   key: string,

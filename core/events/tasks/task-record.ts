@@ -59,6 +59,8 @@ export interface TaskChange {
   readonly priority?: number;
   /** The task may begin before this change is committed. */
   readonly isEager?: true;
+  /** It continues the stream of the last task of its name. */
+  readonly resumes?: true;
   /** Instead, redrives the dead letter of its request, or discards it if false. */
   readonly redrives?: boolean;
   /** For a task from an export: how far it had come, and the text of its second note. */

@@ -7,6 +7,7 @@ import {
   batchText,
   type ChunkPosition,
   CLEARED,
+  lastCheckpointedSpan,
   lastSequence,
   openSpans,
   SEQUENCES_PER_MS,
@@ -46,9 +47,7 @@ export class StreamWriter {
     if (!store.mirror.isOnDisk && lines.length > this.#intake.storeRoom)
       throw new RangeError(`state and streams have reached ${storeLimit}: raise it, or use the propagator log`);
     const sequence = this.#append(task, { type: 'data', lines }, draft);
-    if (spanOf(task, draft) !== null) return sequence;
-    putSpan(task, { task: task.name, first: sequence }, draft);
-    this.#opened.set(draft, (this.#opened.get(draft) ?? new Set<StoredTask>()).add(task));
+    if (spanOf(task, draft) === null) this.#open(task, { task: task.name, first: sequence }, draft);
     return sequence;
   }
 
@@ -61,6 +60,17 @@ export class StreamWriter {
   /** Gives an imported task the chunks before its checkpoint. */
   restore(task: StoredTask, lines: string, draft: Draft): void {
     this.keep(task, { sequence: this.write(task, lines, draft), count: lines.split('\n').length }, draft);
+  }
+
+  /** Lets a task continue the chunks of an earlier one. Its first attempt then begins with a reset, like any later attempt. */
+  resume(task: StoredTask, draft: Draft): void {
+    const last = this.#intake.store.mirror.read((records) => lastCheckpointedSpan(records, task.key, task.name));
+    if (last !== undefined) this.#open(task, { task: task.name, first: last.first, kept: last.kept }, draft);
+  }
+
+  #open(task: StoredTask, span: Span, draft: Draft): void {
+    putSpan(task, span, draft);
+    this.#opened.set(draft, (this.#opened.get(draft) ?? new Set<StoredTask>()).add(task));
   }
 
   reset(task: StoredTask, draft: Draft): number {

@@ -105,8 +105,8 @@ export class TaskRecords implements CommitPart {
 
   countOf({ result }: Commit): number {
     let count = result.clearsStream ? 1 : 0;
-    for (const { task, imported } of result.tasks ?? []) {
-      count += 3 + valueRecordsOf((task?.data.length ?? 0) + (imported?.value.length ?? 0));
+    for (const { task, imported, resumes } of result.tasks ?? []) {
+      count += (resumes ? 4 : 3) + valueRecordsOf((task?.data.length ?? 0) + (imported?.value.length ?? 0));
       if (imported?.lines) count += 2 + valueRecordsOf(imported.lines.length);
     }
     return count;
@@ -230,7 +230,7 @@ export class TaskRecords implements CommitPart {
   /** Only the last task of a name can still need an abort. */
   #change(
     { key, partition }: ReturnType<typeof addressOf>,
-    { name, task, imported, redrives, priority, isEager }: TaskChange,
+    { name, task, imported, redrives, priority, isEager, resumes }: TaskChange,
     draft: Draft,
     isUncertain?: true,
   ): void {
@@ -256,6 +256,7 @@ export class TaskRecords implements CommitPart {
       lastRef === undefined ? first : { ...first, ref: nextRef(lastRef), status: replaces ? 'blocked' : 'ready' };
     this.#lastRefs.set(draft, lastRefs.set(range.from, added.ref));
     if (imported !== undefined) return this.#import(added, imported, draft);
+    if (resumes) this.streams.resume(added, draft);
     // Without a load, it counts as left over: its next start is recorded, so that a crash counts.
     draft.create(noteOf(isEager && isUncertain ? { ...added, isUncertain, load: '' } : added));
   }
