@@ -4,14 +4,15 @@
  */
 
 import { RequestError } from '../../core/hooks/index.ts';
-import type { Conditions } from '../runs/commands.ts';
+import { type Conditions, isLater } from '../runs/commands.ts';
+import { withStart } from '../runs/known-starts.ts';
 import { isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
 import { proceed } from './proceed.ts';
-import { type Job, type JobRecord, type Start, shownRefusal } from './record.ts';
-import { answerRepeat, begin, remember, START_ACTIONS } from './starts.ts';
+import { type Job, type JobRecord, shownRefusal } from './record.ts';
+import { answerRepeat, begin, latestRun, START_ACTIONS } from './starts.ts';
 import { beginTurn, type Circumstances, type Rules, type Turn } from './turn.ts';
 
 export function apply(before: JobRecord | undefined, input: Input, rules: Rules, circumstances: Circumstances): Turn {
@@ -39,9 +40,13 @@ function onStart(turn: Turn, input: StartInput): void {
   record.refusal = undefined;
   if (job === undefined) return begin(turn, input, 0);
   if (answerRepeat(turn, job, input)) return;
-  const first = job.start;
+  const first = job.start.event;
   START_ACTIONS[rowFor(turn, job)[input.ifOpen]](turn, job, input);
-  remember(turn, first, input.start);
+  record.starts = withStart(
+    { starts: record.starts, event: first },
+    [input.start.event, turn.nowMs, latestRun(record)],
+    turn.nowMs,
+  );
 }
 
 function onRefusal(turn: Turn, error: string): void {
@@ -49,22 +54,20 @@ function onRefusal(turn: Turn, error: string): void {
   if (shownRefusal(turn.record) !== undefined) turn.clearsStream = true;
 }
 
-function onCancel(turn: Turn, job: Job, { why, conditions, at, withdraws, ofParent }: CancelInput): void {
+function onCancel(turn: Turn, job: Job, cancel: CancelInput): void {
+  const { why, conditions, withdraws, ofParent } = cancel;
   const { record } = turn;
   const { next } = record;
   if (!hasStatus(job, conditions)) return;
   if (ofParent !== undefined && !isSameChild(ofParent, job.start.event)) return;
   if (withdraws !== undefined && withdraws !== (next ?? job).start.event.withdrawid) return;
-  // A bulk cancel spares what was started after it began. An offset beyond its own is from before a move of the topic.
-  const isLater = ({ offset = -1 }: Start) =>
-    at !== undefined && offset >= (conditions.ends?.[at.partition] ?? Infinity) && offset < at.offset;
-  if (next !== undefined && !isLater(next.start)) {
+  if (next !== undefined && !isLater(next.start, cancel)) {
     for (const to of next.callers ?? []) turn.replies.push({ to, error: new RequestError('cancelled', why) });
     record.next = undefined;
     turn.hasActed = true;
   }
   const action = rowFor(turn, job).cancel;
-  if (action === null || isLater(job.start) || (conditions.keepRunning && turn.stage === 'running')) return;
+  if (action === null || isLater(job.start, cancel) || (conditions.keepRunning && turn.stage === 'running')) return;
   CANCEL_ACTIONS[action](turn, job, why);
   turn.hasActed = true;
 }

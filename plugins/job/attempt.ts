@@ -1,11 +1,12 @@
 /** Calls a job's `run` or `onFailure`, as one attempt of its task. The runtime takes care of the timeout, the backoff and the count. */
 
 import type { CloudEvent, HandlerContext, PluginLog, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
-import { marked, taskOf } from '../runs/attempts.ts';
+import { asksToWait, contextOf, isTriedAgain, marked, taskOf } from '../runs/attempts.ts';
 import type { StepContext, WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
 import { asStored, check, copyOf, readOutput } from '../runs/values.ts';
+import { logOf } from '../runs/warnings.ts';
 import type { TaskResult } from './inputs.ts';
 import { readValue } from './large-values.ts';
 import { retryOf } from './proceed.ts';
@@ -18,7 +19,7 @@ export interface JobDefinition extends Rules {
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
   run(event: CloudEvent, context: WithGet<StepContext> & { readonly key: string; readonly log: PluginLog }): unknown;
-  onFailure(error: Error, event: CloudEvent, call: StepContext): unknown;
+  onFailure(error: Error, event: CloudEvent, call: WithGet<StepContext>): unknown;
 }
 
 export interface Attempt {
@@ -50,7 +51,7 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
   };
   const call = { ...contextOf(task, `${runId}:step:1:run`, job.run?.attempts), checkpoint, resumed };
   try {
-    const run = () => definition.run(event, { ...call, key, log: logOf(key, context) });
+    const run = () => definition.run(event, { ...call, key, log: logOf(key, context.log) });
     const value = await scopes.run({ warn, inside: 'the job' }, async () => await run());
     return { runId, value: asStored(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
   } catch (error) {
@@ -76,26 +77,10 @@ export async function callOnFailure(attempt: Attempt): Promise<undefined> {
   }
 }
 
-/** @param earlier  the attempts of the tasks before this one */
-function contextOf(task: WithGet<TaskContext>, id: string, earlier = 0): WithGet<StepContext> {
-  const { attempt, signal, write, checkpoint, resumed, get } = task;
-  return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed, get };
-}
-
-function logOf(key: string, { log }: Attempt['context']): PluginLog {
-  return {
-    info: (text) => log.info(`run ${JSON.stringify(key)}: ${text}`),
-    warn: (text, stack) => log.warn(`run ${JSON.stringify(key)}: ${text}`, stack),
-  };
-}
-
 /** Logs an error that is retried. @returns what the task throws */
 function failure({ definition, job, task, warn }: Attempt, name: 'run' | 'onFailure', error: unknown): unknown {
-  const { retryable, unavailable, usesAttempt } = propertiesOf(error);
-  if (usesAttempt === false) return error;
-  const { attempts } = taskOf(retryOf(definition, job, name), job[name] ?? {}).retry;
-  if (task.signal.aborted || !(unavailable === true || (retryable !== false && task.attempt < attempts)))
-    return marked(error);
+  if (asksToWait(error)) return error;
+  if (!isTriedAgain(task, error, taskOf(retryOf(definition, job, name), job[name] ?? {}))) return marked(error);
   warn(`retried ${name}`, `${name === 'run' ? 'the job' : name} failed, and is retried: ${messageOf(error)}`, error);
   return error;
 }

@@ -1,16 +1,8 @@
 /** `defineJob`: checks a definition, and turns it into a handler. Read phases.ts first: it has a job's whole life. */
 
-import {
-  type HandlerContext,
-  type PluginLog,
-  type ReplyInitOf,
-  type StandardSchema,
-  type TopicRef,
-  warnOfUnknownOptions,
-} from '../../core/hooks/index.ts';
+import type { HandlerContext, PluginLog, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { StepContext, Stored, WithGet } from '../runs/context.ts';
 import {
-  COMMON_OPTIONS,
   faultInKeepMs,
   faultInSettings,
   type RunPlugin,
@@ -20,6 +12,7 @@ import {
   type StartEvent,
   schemasOf,
   WEEK_MS,
+  type WithLiveOnFailure,
 } from '../runs/definition.ts';
 import { faultInOptions } from '../runs/options.ts';
 import { readsOf } from '../runs/reader.ts';
@@ -97,7 +90,9 @@ export function defineJob<
   Options = undefined,
   Input extends StandardSchema | undefined = undefined,
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
->(definition: JobOptions<Topic, Options, Input, Result>): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
+>(
+  definition: WithLiveOnFailure<JobOptions<Topic, Options, Input, Result>, Topic, Input>,
+): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
   // `run` may be left out, but `run: undefined` is a failed import.
   const fault =
@@ -131,8 +126,7 @@ export function defineJob<
       return new JobHandler(withOptions(options), context);
     },
   };
-  const known = [...COMMON_OPTIONS, 'timeoutMs', 'ifOpen', 'schedule'];
-  return warnOfUnknownOptions(runPluginOf(definition, handler, true), definition, known);
+  return runPluginOf(definition, handler, { isJob: true, moreOptions: ['timeoutMs', 'ifOpen', 'schedule'] });
 }
 
 type OwnOptions = Pick<JobOptions, 'retry' | 'keepMs' | 'timeoutMs' | 'ifOpen'>;

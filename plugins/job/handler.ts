@@ -1,21 +1,21 @@
 /** A job as a handler. Each method turns what has happened into an input, and commits what apply.ts makes of it. */
 
-import {
-  type CloudEvent,
-  type FailedCall,
-  type HandlerContext,
-  type Handling,
-  type KeyAccess,
-  type Task,
-  type TaskAccess,
-  type TaskContext,
-  type TaskPause,
-  type Timer,
-  type TypedResult,
-  traceOf,
+import type {
+  CloudEvent,
+  FailedCall,
+  HandlerContext,
+  Handling,
+  KeyAccess,
+  Task,
+  TaskAccess,
+  TaskContext,
+  TaskPause,
+  Timer,
+  TypedResult,
 } from '../../core/hooks/index.ts';
-import { skipped } from '../runs/attempts.ts';
-import { COMMANDS, cancelText, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
+import { skipped, traceAndPriorityOf } from '../runs/attempts.ts';
+import { withAsker } from '../runs/callers.ts';
+import { COMMANDS, commandOfTimer, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
 import type { WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
 import { dropOutcomes, keepOutcome, lostOutcome, OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
@@ -31,10 +31,9 @@ import { load, loadNow } from './load.ts';
 import { awaitEnd, noteOwner, tellParent } from './parent.ts';
 import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, labelsOf, TASKS, timersOf } from './record.ts';
-import { addAsker, answerAskers, outcomeOf, outcomeOfJob, repliesToCallers, replyOf } from './replies.ts';
+import { answerAskers, outcomeOf, outcomeOfJob, repliesToCallers, replyOf } from './replies.ts';
 import type { Turn } from './turn.ts';
 
-const DEFAULT_PRIORITY = 3;
 /** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
 const ABORT_WAIT_MS = 5000;
 /** A change is of use only until its commit, so the latest ones are enough. */
@@ -109,7 +108,9 @@ export class JobHandler {
     const { record } = await load(call);
     const outcome = outcomeOf(this.#look(record, call), wanted);
     if (outcome?.status === 'open' && wanted !== undefined)
-      return await this.#apply(call, { type: 'look' }, (turn) => addAsker(turn, to, wanted));
+      return await this.#apply(call, { type: 'look' }, ({ record, replies }) => {
+        record.asked = withAsker(record.asked, [to, wanted], replies);
+      });
     if (outcome !== undefined) return { replies: [replyOf(to, outcome)] };
     const entry = outcomeEntry(wanted ?? 0);
     const kept = await call.entries.get<RunOutcome>(entry);
@@ -129,11 +130,10 @@ export class JobHandler {
     this.#warn(key, `late ${type}`, `event ${JSON.stringify(type)} is ignored: the run has ended`);
   }
 
-  /** `retry` and `cancel` come from `setState`, which the page, the commands and `retryRun` use. */
-  async onTimer({ name, data }: Timer, call: Call): Promise<TypedResult> {
-    const conditions = propertiesOf(data);
-    if (name === 'retry') return await this.#apply(call, { type: 'retry', conditions });
-    if (name === 'cancel') return await this.#apply(call, { type: 'cancel', why: cancelText(undefined), conditions });
+  async onTimer(timer: Timer, call: Call): Promise<TypedResult> {
+    const { name } = timer;
+    const command = commandOfTimer(timer);
+    if (command !== null) return await this.#apply(call, command);
     if (name === 'continue') return await this.#apply(call, { type: 'timer' });
     if (name === 'forget') {
       const { record } = await load(call, 'without result');
@@ -241,13 +241,12 @@ export class JobHandler {
       ...keptOutcomes(turn),
     };
     answerAskers(turn, result);
-    const event = job?.start.event;
     return {
       state: record,
       labels: labelsOf(record),
       timers: { ...timersOf(record, this.#definition.keepMs), ...(turn.voidsRetry && { retry: null }) },
-      trace: (event && traceOf(event)) ?? undefined,
-      ...{ priority: event && (event.priority ?? DEFAULT_PRIORITY), stream: turn.clearsStream && null },
+      ...traceAndPriorityOf(job?.start.event),
+      ...(turn.clearsStream && { stream: null }),
       ...(Object.keys(entries).length > 0 && { entries }),
       ...(Object.keys(tasks).length > 0 && { tasks }),
       ...(replies.length > 0 && { replies }),

@@ -1,8 +1,7 @@
 /** What can happen to a job's key, and which of that an event is. */
 
 import type { CloudEvent, Delivery, TaskOutcome } from '../../core/hooks/index.ts';
-import { COMMANDS, type Conditions, cancelText, storedAtMsOf } from '../runs/commands.ts';
-import { propertiesOf } from '../runs/errors.ts';
+import { type Cancel, type Command, commandOfEvent, dueAtMsOf, isCommand } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
 import { isOwned } from '../runs/owner.ts';
 import { copyOf, type SchemaOutput } from '../runs/values.ts';
@@ -12,7 +11,7 @@ import type { Start } from './record.ts';
 export type Input =
   | StartInput
   | CancelInput
-  | { readonly type: 'retry'; readonly conditions: Conditions }
+  | Command
   | OutcomeInput
   | { readonly type: 'timer' }
   /** A start has become a dead letter. */
@@ -29,13 +28,7 @@ export interface StartInput {
   readonly caller: string | null;
 }
 
-export interface CancelInput {
-  readonly type: 'cancel';
-  /** Becomes the job's error. */
-  readonly why: string;
-  readonly conditions: Conditions;
-  /** Where its event is. */
-  readonly at?: Pick<Delivery, 'partition' | 'offset'>;
+export interface CancelInput extends Cancel {
   /** For the `cancelWith` of a workflow's call: it covers only the start of that call. */
   readonly withdraws?: unknown;
   /** The event, if it comes from the job's parent. */
@@ -75,11 +68,10 @@ export function startOf(
   { caller = null, output }: { readonly caller?: string | null; readonly output?: SchemaOutput | undefined } = {},
 ): StartInput {
   const { data: value, ...event } = copyOf(delivery.event);
-  const delayMs = Number(event.workflowdelayms);
   return {
     type: 'start',
     start: { id: runIdOf(pipeline, delivery), offset: delivery.offset, event, data: { value, output } },
-    dueAtMs: delayMs > 0 ? Math.ceil(storedAtMsOf(delivery, nowMs) + delayMs) : undefined,
+    dueAtMs: dueAtMsOf(delivery, nowMs),
     ifOpen: ifOpenIn(event) ?? ifOpen,
     caller,
   };
@@ -90,18 +82,11 @@ export function ifOpenIn({ workflowifopen }: CloudEvent): IfOpen | undefined {
 }
 
 /** Null unless the event is a cancel or a retry. */
-export function commandOf({ event, partition, offset }: Delivery): Input | null {
+export function commandOf(delivery: Delivery): Input | null {
+  const { event } = delivery;
   const { type, withdraws } = event;
-  const conditions: Conditions = propertiesOf(event.data);
-  if (type === COMMANDS.retry) return { type: 'retry', conditions };
-  if (type === COMMANDS.cancel)
-    return {
-      type: 'cancel',
-      why: cancelText(undefined),
-      conditions,
-      at: { partition, offset },
-      ofParent: isOwned(event) ? event : undefined,
-    };
   // A job has no `cancelOn`, so it takes any `cancelWith` of the call that has started it.
-  return withdraws === undefined ? null : { type: 'cancel', why: cancelText(type), conditions: {}, withdraws };
+  const command = commandOfEvent(delivery, withdraws === undefined ? undefined : type);
+  if (command?.type !== 'cancel') return command;
+  return isCommand(event) ? { ...command, ofParent: isOwned(event) ? event : undefined } : { ...command, withdraws };
 }

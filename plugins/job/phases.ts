@@ -11,6 +11,7 @@
  */
 
 import type { Labels, TaskStage } from '../../core/hooks/index.ts';
+import { isLabelledRunning } from '../runs/commands.ts';
 
 /** The phase of a job as it is stored. */
 export type Phase =
@@ -92,7 +93,7 @@ export function phaseOfRun({
   return dueAtMs === undefined ? 'queued' : 'delayed';
 }
 
-/** `retryRun` and the page set the label `status` with their timer `retry`, so that nobody sees the old failure until that fires. */
+/** Whether the older form of a retry has labelled the job, which has not taken it yet. */
 export function isRetried(phase: Phase, labels: Labels | undefined): boolean {
-  return labels?.status === 'running' && statusOf(phase) !== 'running' && takes(phase, 'retry');
+  return isLabelledRunning(labels) && statusOf(phase) !== 'running' && takes(phase, 'retry');
 }

@@ -1,6 +1,7 @@
 /** What a handle reads of a job's key. It applies the unhandled events by the same table as the worker will. */
 
 import type { CurrentKey, Delivery, TaskStage } from '../../core/hooks/index.ts';
+import { isComplete, runOfStart } from '../runs/known-starts.ts';
 import { lostOutcome } from '../runs/outcomes.ts';
 import type { RunReader } from '../runs/reader.ts';
 import type { RunPhase, WorkflowRun } from '../runs/run-state.ts';
@@ -10,7 +11,7 @@ import { loadViewed } from './load.ts';
 import { isRetried, takes } from './phases.ts';
 import { type JobRecord, labelsOf, TASKS } from './record.ts';
 import { outcomeOf } from './replies.ts';
-import { knowsAllStarts, latestRun, runOfStart } from './starts.ts';
+import { latestRun, startsOf } from './starts.ts';
 import type { Rules } from './turn.ts';
 import { show } from './view.ts';
 
@@ -26,9 +27,9 @@ export function readerOf(rules: Rules): RunReader {
     },
     outcomeOf(key, { run, start }) {
       const record = committedRecord(rules, key);
-      const wanted = run ?? (record && start && runOfStart(record, start));
-      // The start was dropped on its way, for example by `runtime.cancel`. The key's job belongs to another one.
-      if (wanted === undefined && record && start && knowsAllStarts(record)) return lostOutcome(0);
+      const wanted = run ?? (record && start && runOfStart(startsOf(record), start));
+      if (wanted === undefined && record && start && !record.refusal && isComplete(record.starts))
+        return lostOutcome(0);
       return outcomeOf(record, wanted) ?? wanted ?? (record === undefined ? 0 : latestRun(record));
     },
     listed(key) {

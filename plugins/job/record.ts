@@ -5,6 +5,8 @@
  */
 
 import type { CloudEvent, LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
+import type { Askers } from '../runs/callers.ts';
+import type { KnownStarts } from '../runs/known-starts.ts';
 import type { KeptOutcomes } from '../runs/outcomes.ts';
 import type { StepRecord } from '../runs/run-state.ts';
 import type { SchemaOutput } from '../runs/values.ts';
@@ -24,13 +26,11 @@ export interface JobRecord {
   job?: Job | undefined;
   /** The start that waits for the job's end. */
   next?: Next | undefined;
-  /** The last starts, to recognize one that is sent again. Most keys get only one, so the list begins with their second. */
-  starts?: readonly (readonly [identity: string, atMs: number, run: number])[] | undefined;
+  starts?: KnownStarts | undefined;
   /** Why the key's latest start is a dead letter. */
   refusal?: { readonly error: string; readonly atMs: number } | undefined;
   kept?: KeptOutcomes | undefined;
-  /** The requests of the type `threadkeeper.run.result` that wait, each for a job's number. */
-  asked?: readonly (readonly [to: string, run: number])[] | undefined;
+  asked?: Askers | undefined;
 }
 
 /** A record as a call or a view has read it. */

@@ -1,8 +1,9 @@
 /** How a job's outcome reaches those who wait for it: the requests that have started it, and those that ask for its result (E336). */
 
 import { faultInReply, type LaterReply, RequestError } from '../../core/hooks/index.ts';
+import { repliesWith } from '../runs/callers.ts';
 import type { RunOutcome } from '../runs/commands.ts';
-import { errorOf, noReplyError } from '../runs/errors.ts';
+import { errorOf } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
@@ -12,10 +13,6 @@ import { isEnd } from './phases.ts';
 import type { Job, JobRecord } from './record.ts';
 import { latestRun } from './starts.ts';
 import type { Turn } from './turn.ts';
-
-/** The maximum size of all replies in one commit. */
-const REPLIES_CHARS_MAX = 26_000_000;
-const ASKED_MAX = 100;
 
 /** A large result is in the outcome's `entry`, unless it was read. */
 export function outcomeOfJob(job: Job): RunOutcome {
@@ -57,21 +54,7 @@ export function repliesToCallers(job: Job): LaterReply[] {
     const cause = Object.assign(errorOfJob(job), isAwaited && { name: NOTICES.failedJob });
     return callers.map((to) => ({ to, error: Object.assign(failure, { cause }) }));
   }
-  const reply = job.result?.value;
-  const json = JSON.stringify(reply) ?? '';
-  return callers.map((to, at) => {
-    const fault = at * json.length > REPLIES_CHARS_MAX ? 'too many requests wait' : faultInReply(to, json);
-    if (fault === null) return { to, reply };
-    return { to, error: noReplyError(`the run is done, but ${fault}: read its result with stateOf`) };
-  });
-}
-
-/** Lets a request of the type `threadkeeper.run.result` wait. Beyond the limit, the oldest has to ask again. */
-export function addAsker({ record, replies }: Turn, to: string, run: number): void {
-  const asked = [...(record.asked ?? []), [to, run] as const];
-  for (const [oldest, run] of asked.splice(0, asked.length - ASKED_MAX))
-    replies.push({ to: oldest, reply: { status: 'open', run } });
-  record.asked = asked;
+  return repliesWith(job.result?.value, callers);
 }
 
 /** Replies to those whose jobs have ended. Call it once the record's large values have their entries. */

@@ -1,17 +1,16 @@
 /** The actions of the table in phases.ts for starts, and what becomes of a start that is sent again (E334). */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
-import { noReplyError } from '../runs/errors.ts';
+import { RequestError } from '../../core/hooks/index.ts';
+import { limitCallers } from '../runs/callers.ts';
 import { digestOf, identityOf } from '../runs/ids.ts';
+import { type KeyStarts, runOfStart } from '../runs/known-starts.ts';
 import { answer, isExhausted, retry } from './actions.ts';
 import type { StartInput } from './inputs.ts';
 import { isEnd, type StartAction } from './phases.ts';
 import { type Job, type JobRecord, type Next, type Start, TASKS, type Value } from './record.ts';
 import type { Turn } from './turn.ts';
 
-const CALLERS_MAX = 100;
-const STARTS_MAX = 100;
 /** A task keeps these as it was queued, so a start that changes them needs a new task. */
 const TASK_ATTRIBUTES = ['priority', 'workflowattempts'];
 
@@ -125,16 +124,7 @@ function addCaller(turn: Turn, job: Next, caller: string | null): void {
   if (caller === null) return;
   const callers = [...(job.callers ?? []), caller];
   job.callers = callers;
-  if (callers.length <= CALLERS_MAX) return;
-  // Rejects the oldest caller, except a parent workflow, which the error would stop.
-  const [to] = callers.splice(job.start.event.workflowcall === undefined ? 0 : 1, 1);
-  turn.replies.push({ to, error: noReplyError('too many requests wait for this job: try again once it has ended') });
-}
-
-/** Notes which job a start has led to. @param first  the start that the key had before */
-export function remember({ record, nowMs }: Turn, first: Start, start: Start): void {
-  const earlier = record.starts ?? [[identityOf(first.event), nowMs, 0] as const];
-  record.starts = [...earlier, [identityOf(start.event), nowMs, latestRun(record)] as const].slice(-STARTS_MAX);
+  limitCallers(callers, job.start.event, turn.replies);
 }
 
 /** The number of the job that the key's latest start has led to. */
@@ -142,27 +132,15 @@ export function latestRun({ next, job }: JobRecord): number {
   return next?.number ?? job?.number ?? 0;
 }
 
-/** The number of the job that this start has led to, unless it was handled before `sinceMs`. */
-export function runOfStart(
-  { job, starts }: JobRecord,
-  event: Pick<CloudEvent, 'source' | 'id'>,
-  sinceMs = -Infinity,
-): number | undefined {
-  const identity = identityOf(event);
-  if (job !== undefined && identity === identityOf(job.start.event)) return job.number;
-  return starts?.findLast(([known, atMs]) => known === identity && atMs > sinceMs)?.[2];
-}
-
-/** Whether the key has certainly never got a start that `runOfStart` does not find. */
-export function knowsAllStarts({ starts = [], refusal }: JobRecord): boolean {
-  return starts.length < STARTS_MAX && refusal === undefined;
+export function startsOf({ job, starts }: JobRecord): KeyStarts {
+  return { starts, event: job?.start.event, number: job?.number };
 }
 
 /** A start that the key has had before begins nothing, and its caller waits for the same job. @returns whether it is such a start */
 export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
   const { record, nowMs, rules } = turn;
   const { event } = input.start;
-  const known = runOfStart(record, event, nowMs - Math.max(rules.keepMs.done, rules.keepMs.failed));
+  const known = runOfStart(startsOf(record), event, nowMs - Math.max(rules.keepMs.done, rules.keepMs.failed));
   if (known === undefined) return false;
   if (known === job.number) rejoin(turn, job, input);
   else if (known === record.next?.number) addCaller(turn, record.next, input.caller);

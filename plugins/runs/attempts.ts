@@ -1,11 +1,18 @@
 /** A step or a job as a task: its settings, and the errors by which an attempt tells its key why it has ended. */
 
-import { NonRetryableError, type TaskSetting } from '../../core/hooks/index.ts';
-import type { StepRetry } from './context.ts';
+import {
+  type CloudEvent,
+  NonRetryableError,
+  type TaskContext,
+  type TaskSetting,
+  traceOf,
+} from '../../core/hooks/index.ts';
+import type { StepContext, StepRetry, WithGet } from './context.ts';
 import { isFinal, messageOf, propertiesOf } from './errors.ts';
 import type { Attempts } from './run-state.ts';
 
 const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs: 3_600_000, jitter: 0.25 } as const;
+const DEFAULT_PRIORITY = 3;
 const TIMEOUT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 2 ** 31 - 1;
 export const SKIPPED = 'step-skipped';
@@ -21,6 +28,33 @@ export function marked(error: unknown): unknown {
 /** Ends a task without failing its step. */
 export function skipped(why: string): Error {
   return Object.assign(new NonRetryableError(why), { code: SKIPPED });
+}
+
+/** For a handler's result: all work of a run has the trace and the priority of its start. */
+export function traceAndPriorityOf(start: CloudEvent | undefined) {
+  return { trace: (start && traceOf(start)) ?? undefined, priority: start && (start.priority ?? DEFAULT_PRIORITY) };
+}
+
+/** @param earlier  the attempts of tasks before this one */
+export function contextOf(task: WithGet<TaskContext>, id: string, earlier = 0): WithGet<StepContext> {
+  const { attempt, signal, write, checkpoint, resumed, get } = task;
+  return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed, get };
+}
+
+/** Whether the runtime gives a task another attempt after this error. */
+export function isTriedAgain(
+  { attempt, signal }: TaskContext,
+  error: unknown,
+  { retry }: ReturnType<typeof taskOf>,
+): boolean {
+  const { retryable, unavailable } = propertiesOf(error);
+  return (
+    !signal.aborted && (unavailable === true || asksToWait(error) || (retryable !== false && attempt < retry.attempts))
+  );
+}
+
+export function asksToWait(error: unknown): boolean {
+  return propertiesOf(error).usesAttempt === false;
 }
 
 /** @param earlier  the attempts of tasks before this one */

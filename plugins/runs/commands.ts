@@ -1,6 +1,6 @@
-/** The events by which a handle cancels a run, retries it, and asks for its result. */
+/** The commands that cancel a run, retry it, and ask for its result. Each form of a cancel or a retry becomes one `Command` here. */
 
-import type { CloudEvent, Delivery } from '../../core/hooks/index.ts';
+import type { CloudEvent, Delivery, LabelSettings, Timer } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 import { isOwned } from './owner.ts';
 import type { ErrorRecord, WorkflowRun } from './run-state.ts';
@@ -24,6 +24,17 @@ export interface Conditions {
   readonly version?: number | undefined;
   /** The partitions' end offsets when a bulk cancel began. Runs that were started after them are not cancelled. */
   readonly ends?: Readonly<Record<string, number>> | undefined;
+}
+
+export type Command = Cancel | { readonly type: 'retry'; readonly conditions: Conditions };
+
+export interface Cancel {
+  readonly type: 'cancel';
+  /** Becomes the run's error. */
+  readonly why: string;
+  readonly conditions: Conditions;
+  /** Where its event is. */
+  readonly at?: Pick<Delivery, 'partition' | 'offset'> | undefined;
 }
 
 /** How a run has ended, or that it has not. */
@@ -62,8 +73,43 @@ export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readon
   return replyId === undefined ? isOurs(to) : !isOurs(unless);
 }
 
-export function cancelText(type: string | undefined): string {
+/** @param cancelOn  the type of another event that cancels the run */
+export function commandOfEvent(at: Delivery, cancelOn: string | undefined): Command | null {
+  const { type, data } = at.event;
+  if (type === COMMANDS.retry) return { type: 'retry', conditions: propertiesOf(data) };
+  if (type === COMMANDS.cancel) return { type: 'cancel', why: cancelText(), conditions: propertiesOf(data), at };
+  return type === cancelOn ? { type: 'cancel', why: cancelText(type), conditions: {} } : null;
+}
+
+/** Earlier releases set these timers with `setState`, and so does `retryRun` on a runtime that takes no commands. */
+export function commandOfTimer({ name, data }: Pick<Timer, 'name' | 'data'>): Command | null {
+  const conditions = propertiesOf(data);
+  if (name === 'retry') return { type: 'retry', conditions };
+  return name === 'cancel' ? { type: 'cancel', why: cancelText(), conditions } : null;
+}
+
+/** They set this label with the timer `retry`, so that nobody sees the old failure until that fires. */
+export function isLabelledRunning(labels: LabelSettings | undefined): boolean {
+  return labels?.status === 'running';
+}
+
+/** A bulk cancel spares what was started after it began. An offset beyond its own is from before a move of the topic. */
+export function isLater(
+  start: { readonly offset?: number | undefined } | undefined,
+  { at, conditions }: Cancel,
+): boolean {
+  const offset = start?.offset ?? -1;
+  return at !== undefined && offset >= (conditions.ends?.[at.partition] ?? Infinity) && offset < at.offset;
+}
+
+export function cancelText(type?: string): string {
   return `the run was cancelled${type === undefined ? '' : ` by event ${JSON.stringify(type)}`}`;
+}
+
+/** When the run of this start begins. Undefined without a `delayMs`. */
+export function dueAtMsOf(start: Delivery, nowMs: number): number | undefined {
+  const delayMs = Number(start.event.workflowdelayms);
+  return delayMs > 0 ? Math.ceil(storedAtMsOf(start, nowMs) + delayMs) : undefined;
 }
 
 /** A topic in memory has no records, and so no timestamps. */

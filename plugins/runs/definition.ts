@@ -9,12 +9,13 @@ import {
   type Plugin,
   type StandardSchema,
   type TopicRef,
+  warnOfUnknownOptions,
 } from '../../core/hooks/index.ts';
-import type { StepCall, StepRetry } from './context.ts';
+import type { StepCall, StepRetry, WithGet } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 
 export const WEEK_MS = 7 * 86_400_000;
-export const COMMON_OPTIONS =
+const COMMON_OPTIONS =
   'name topic input startOn keepMs retry concurrency file threads limits limiter priorities options onFailure run'.split(
     ' ',
   );
@@ -49,12 +50,16 @@ export interface RunSettings<Topic extends TopicRef, Options, Input>
   /** Validates the handler's `options`. Without a schema, the workflow accepts no options. */
   readonly options?: StandardSchema<unknown, Options>;
   /** Runs as a last step, once a run has failed and is undone. If it fails too, that only sets the label `problem`. */
-  onFailure?(
-    error: Error & { readonly code?: string | number | undefined },
-    event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
-    call: StepCall,
-  ): unknown;
+  onFailure?(error: RunError, event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, call: StepCall): unknown;
 }
+
+/** A definition whose `onFailure` can read live configuration with `get`. */
+export type WithLiveOnFailure<Definition, Topic, Input> = Omit<Definition, 'onFailure'> & {
+  /** See `RunSettings`. */
+  onFailure?(error: RunError, event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, call: WithGet<StepCall>): unknown;
+};
+
+type RunError = Error & { readonly code?: string | number | undefined };
 
 /** A workflow or a job: a handler's plugin, with what `runsOf` needs. */
 export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
@@ -101,11 +106,11 @@ export function schemasOf({ topic, input }: Settings<unknown>): Record<'input' |
 }
 
 /** @param own  the settings of its handler that depend on its kind. The definition overrides `concurrency` and `priorities` */
-export function runPluginOf<Options>(
+export function runPluginOf<Options, Data, Result>(
   definition: Settings<Options>,
   own: Omit<HandlerDefinition<Options>, 'name'> & { readonly concurrency: number },
-  isJob?: true,
-): RunPlugin {
+  { isJob, moreOptions }: { readonly isJob?: true; readonly moreOptions: readonly string[] },
+): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
   const handler = defineHandler<Options>({
@@ -125,9 +130,7 @@ export function runPluginOf<Options>(
     failures: true,
     ...(options === undefined ? {} : { options }),
   });
-  return {
-    ...handler,
-    startOn,
-    runs: { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined },
-  };
+  const runs = { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined };
+  const plugin = { ...handler, startOn, runs };
+  return warnOfUnknownOptions(plugin, definition, [...COMMON_OPTIONS, ...moreOptions]);
 }

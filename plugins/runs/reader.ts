@@ -6,13 +6,11 @@
 import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
 import { COMMANDS, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
+import type { StartId } from './known-starts.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf, type RunPosition } from './position.ts';
 import { type RunActions, type RunRow, rowOf } from './run-row.ts';
 import { hasEnded, idOf, type RunChange, type RunPhase, type WorkflowRun } from './run-state.ts';
-
-/** Identifies a start. */
-export type StartId = Pick<CloudEvent, 'source' | 'id'> & { readonly redriveof?: unknown };
 
 /** A run by its number, or by a start that has led to it. With neither, it is the run of the key's latest start. */
 export interface WantedRun {

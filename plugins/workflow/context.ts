@@ -129,6 +129,13 @@ export interface LiveContext<Options = undefined> extends FullContext<Options> {
       ? [data?: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
       : [data: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
   ): Promise<Result>;
+  /** Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`. */
+  call<Topic extends TopicRef>(
+    name: string,
+    topic: Topic,
+    event: EventInitOf<NoInfer<Topic>>,
+    options?: Omit<CallOptions, 'undo'> & Pick<ChildOptions<ReplyOf<NoInfer<Topic>>>, 'undo'>,
+  ): Promise<ReplyOf<Topic>>;
   /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
   step<Result>(
     name: string,

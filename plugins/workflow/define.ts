@@ -1,15 +1,8 @@
 /** `defineWorkflow`: checks a definition, and turns it into a handler. */
 
-import {
-  type EventOf,
-  type ReplyInitOf,
-  type StandardSchema,
-  type TopicRef,
-  warnOfUnknownOptions,
-} from '../../core/hooks/index.ts';
+import type { EventOf, HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { Stored } from '../runs/context.ts';
 import {
-  COMMON_OPTIONS,
   faultInKeepMs,
   faultInSettings,
   type RunPlugin,
@@ -19,6 +12,7 @@ import {
   type StartEvent,
   schemasOf,
   WEEK_MS,
+  type WithLiveOnFailure,
 } from '../runs/definition.ts';
 import { readsOf } from '../runs/reader.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
@@ -86,7 +80,9 @@ export function defineWorkflow<
   Options = undefined,
   Input extends StandardSchema | undefined = undefined,
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
->(definition: WorkflowOptions<Topic, Options, Input, Result>): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
+>(
+  definition: WithLiveOnFailure<WorkflowOptions<Topic, Options, Input, Result>, Topic, Input>,
+): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
   const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
   const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);
@@ -103,13 +99,13 @@ export function defineWorkflow<
     onFailure: definition.onFailure && ((error, event, call) => definition.onFailure?.(error, event as never, call)),
     run: (event, context) => definition.run(event as never, { options: given, ...context }),
   });
-  const plugin = runPluginOf(definition, {
+  const handler = {
     concurrency: 100,
     state: RUN_SCHEMA,
     view: { ...RUN_VIEW, ...readsOf(readerOf({ name, startOn, cancelOn, version, restart })) },
-    create: (given, context) => new WorkflowHandler(workflow(given), context),
-  });
-  return warnOfUnknownOptions(plugin, definition, [...COMMON_OPTIONS, 'version', 'cancelOn', 'restart']);
+    create: (given: Options, context: HandlerContext) => new WorkflowHandler(workflow(given), context),
+  };
+  return runPluginOf(definition, handler, { moreOptions: ['version', 'cancelOn', 'restart'] });
 }
 
 function faultIn({

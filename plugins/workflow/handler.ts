@@ -2,7 +2,7 @@
  * A workflow as a handler: a step is a task, its record is an entry, and the run's status is a label. Each method records what has
  * happened to the run, and turn.ts continues from there.
  *
- * A key has four timers: `continue` for its next deadline, `forget` after its end, and `retry` and `cancel` from `setState`.
+ * A key has four timers: `continue` for its next deadline, `forget` after its end, and the older forms of `retry` and `cancel`.
  */
 
 import {
@@ -22,16 +22,16 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import { skipped } from '../runs/attempts.ts';
-import { COMMANDS, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
+import { COMMANDS, commandOfEvent, commandOfTimer, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
 import type { WithGet } from '../runs/context.ts';
-import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
+import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
 import { noteRefusal, showsRefusal } from '../runs/refused-start.ts';
 import { hasEnded, idOf, labelOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
-import { commandOfEvent, commandOfTimer, obey } from './life/commands.ts';
+import { obey } from './life/commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent } from './life/early-events.ts';
 import { awaitNewerCode, lookForNewerCode } from './life/newer-runs.ts';
 import { onFailureStep } from './life/on-failure.ts';
@@ -46,7 +46,7 @@ import type { Workflow } from './replay/replay.ts';
 import { cancelOfOrphan, hearChild } from './steps/child.ts';
 import { endCall } from './steps/send.ts';
 import { endStep, Step } from './steps/step.ts';
-import { brokenInvariants } from './stored/invariants.ts';
+import { BrokenInvariant, watchInvariants } from './stored/invariants.ts';
 import { isRetried, rowOf, rulesOf } from './stored/phases.ts';
 import type { Run, RunHead, StoredStep, TaskData } from './stored/run.ts';
 
@@ -144,7 +144,7 @@ export class WorkflowHandler {
       turn.timer = timer;
       if (command !== null) obey(turn, command);
       else if (rules.stopsByLetter) passTimer(turn.cached);
-      else if (head.stuck?.undo && !head.stuck.lookAfterMs) await tryHeldUndo(turn);
+      else if (head.stuck?.undo && !head.stuck.lookAfterMs) await tryHeldUndo(turn.cached);
       else lookForNewerCode(turn);
       if (head.status === 'not-started') expireEarlyEvents(turn);
       else if (head.status === 'running') await turn.proceed();
@@ -235,7 +235,12 @@ export class WorkflowHandler {
     const isStart = event.type === this.#workflow.startOn;
     if (isStart ? (event.workflowcall ?? this.#workflow.version) === undefined : state?.status !== 'running') return {};
     // If the turn itself throws, as for a schema, the event is at fault.
-    if (call.schemaFault !== undefined || (await this.handle(event, call).catch(() => null)) === null)
+    const throws = () =>
+      this.handle(event, call).then(
+        () => false,
+        (thrown) => !(thrown instanceof BrokenInvariant),
+      );
+    if (call.schemaFault !== undefined || (await throws()))
       return isStart ? await this.#onRefusedStart(call, state, error) : {};
     const keep = async (turn: Turn): Promise<void> => {
       const { run } = turn;
@@ -273,8 +278,7 @@ export class WorkflowHandler {
       );
       run.nowMs = this.#context.clock.now();
       const before = { owner: run.head.owner, held: run.head.held, isPaused: run.head.isPaused };
-      // A repair may have broken some.
-      const wereBroken = brokenInvariants(run);
+      const checkInvariants = watchInvariants(run);
       if (isRetried(run.head, call.labels)) turn.retry(run.row.retry);
       const wasHeld = run.head.held?.error;
       const wasStuck = run.head.stuck;
@@ -284,10 +288,7 @@ export class WorkflowHandler {
       giveResults(turn);
       if (beginNext(turn)) await turn.proceed();
       if (run.head.owner !== undefined) await tellParent(turn, before, call);
-      const broken = brokenInvariants(run).find((name) => !wereBroken.includes(name));
-      // Nothing is committed, and `onFailure` holds the run.
-      if (broken !== undefined)
-        throw new UsageError(`a bug in Threadkeeper would break the rule "${broken}": please report it`);
+      checkInvariants();
       const result = turn.result();
       const { held } = run.head;
       if (held && held.error !== wasHeld)

@@ -1,11 +1,13 @@
 /** What a handle reads of a workflow's key. It cannot call `run`, so it previews only what an unhandled start or cancel is sure to do. */
 
 import type { CurrentKey, Delivery, LabelSettings } from '../../core/hooks/index.ts';
-import { COMMANDS, type Conditions, cancelText, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
+import { COMMANDS, type Conditions, cancelText, dueAtMsOf, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
-import { identityOf, runIdOf } from '../runs/ids.ts';
+import { runIdOf } from '../runs/ids.ts';
+import { isComplete, type KeyStarts, runOfStart } from '../runs/known-starts.ts';
+import { lostOutcome } from '../runs/outcomes.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
-import { isShownRefusal, refusalText } from '../runs/refused-start.ts';
+import { isShownRefusal } from '../runs/refused-start.ts';
 import { issueInRun } from '../runs/run-schema.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { outcomeOf } from './life/results.ts';
@@ -27,7 +29,7 @@ export function readerOf(workflow: Definition): RunReader {
       const run = events.reduce((before, one) => preview(workflow, key, before, one), committedRun(key));
       return run && { ...run, phase: phaseOf(run, key) };
     },
-    outcomeOf: committedOutcome,
+    outcomeOf: (key, wanted) => committedOutcome(workflow, key, wanted),
     listed,
   };
 }
@@ -63,7 +65,8 @@ function preview(
 ): WorkflowRun | undefined {
   const { type, data } = delivery.event;
   if (type === workflow.startOn) {
-    const replaces = workflow.restart && run && hasEnded(run) && runOfStart(key, delivery.event) === undefined;
+    const replaces =
+      workflow.restart && run && hasEnded(run) && runOfStart(startsOf(key), delivery.event) === undefined;
     return run === undefined || isShownRefusal(run) || replaces ? newRun(workflow, key, delivery) : run;
   }
   if (run === undefined || isShownRefusal(run)) return run;
@@ -71,13 +74,13 @@ function preview(
   const { status, keepRunning, ends }: Conditions = propertiesOf(data);
   // A cancel with conditions may spare the run.
   const isPlain = type === COMMANDS.cancel && status === undefined && ends === undefined;
-  return isPlain && !(keepRunning && phaseOf(run, key) === 'running') ? cancelled(run, cancelText(undefined)) : run;
+  return isPlain && !(keepRunning && phaseOf(run, key) === 'running') ? cancelled(run, cancelText()) : run;
 }
 
 function newRun({ name, version }: Definition, { pipeline, nowMs }: CurrentKey, start: Delivery): WorkflowRun {
   const { event } = start;
   const startedAtMs = storedAtMsOf(start, nowMs);
-  const dueAtMs = Math.ceil(startedAtMs + Number(event.workflowdelayms));
+  const dueAtMs = dueAtMsOf(start, nowMs) ?? 0;
   const begun = { id: runIdOf(pipeline, start), event, startedAtMs, ...(dueAtMs > nowMs && { dueAtMs }) };
   return { workflow: name, status: 'running', version, ...begun, steps: [], early: [], callers: [] };
 }
@@ -113,24 +116,23 @@ function phaseOfStep(step: StepRecord, key: CurrentKey): RunPhase | undefined {
   return dueAtMs > key.nowMs ? 'delayed' : 'waiting';
 }
 
-function committedOutcome(key: CurrentKey, wanted: WantedRun): RunOutcome | number {
+function committedOutcome({ restart }: Definition, key: CurrentKey, { run, start }: WantedRun): RunOutcome | number {
   const { state, entries } = key;
   if (state === undefined) return { status: 'missing', run: 0 };
   // Up to data format 6, the state was the whole run.
   const stored = state as RunHead | WorkflowRun;
   const head = isHead(stored) ? stored : ({ ...stored, number: 0 } as unknown as RunHead);
-  const next = entries.get<Run['extras']['next']>('next');
-  const known = wanted.run ?? (wanted.start && runOfStart(key, wanted.start));
-  const number = known ?? next?.number ?? head.number ?? 0;
-  if (known === undefined && head.deadStart !== undefined)
-    return { status: 'failed', run: number, error: refusalText(head.deadStart) };
-  if (number === (head.number ?? 0) && isRetried(stored, key.labels)) return { status: 'open', run: number };
+  const known = start && startsOf(key);
+  const wanted = run ?? (start && known && runOfStart(known, start));
+  // Without `restart`, every start leads to the key's one run.
+  if (restart && wanted === undefined && known?.event && !head.deadStart && isComplete(known.starts))
+    return lostOutcome(0);
   const result = isHead(stored) ? entries.get<Run['result']>('result') : { value: stored.result };
-  return outcomeOf({ head, extras: { next }, result }, number) ?? number;
+  const life = isRetried(stored, key.labels) ? { ...head, status: 'running' as const } : head;
+  return outcomeOf({ head: life, extras: { next: entries.get('next') }, result }, wanted) ?? wanted ?? 0;
 }
 
-function runOfStart({ state, entries }: CurrentKey, start: NonNullable<WantedRun['start']>): number | undefined {
-  const [id, first] = [identityOf(start), entries.get<StoredStart>('start')?.event];
-  if (isHead(state) && first !== undefined && identityOf(first) === id) return state.number ?? 0;
-  return entries.get<Run['extras']['starts']>('starts')?.findLast(([known]) => known === id)?.[2];
+function startsOf({ state, entries }: CurrentKey): KeyStarts {
+  if (!isHead(state)) return { starts: undefined, event: (state as WorkflowRun | undefined)?.event, number: 0 };
+  return { starts: entries.get('starts'), event: entries.get<StoredStart>('start')?.event, number: state.number };
 }

@@ -1,39 +1,10 @@
-/** Cancels and retries. Each of their forms becomes one `Command` on arrival, and the run's row decides what that does. */
+/** Cancels and retries. The run's row decides what each does. */
 
-import { type Delivery, RequestError, type Timer } from '../../../core/hooks/index.ts';
-import { COMMANDS, type Conditions, cancelText } from '../../runs/commands.ts';
-import { propertiesOf } from '../../runs/errors.ts';
+import { RequestError } from '../../../core/hooks/index.ts';
+import { type Cancel, type Command, type Conditions, isLater } from '../../runs/commands.ts';
 import { hasEnded, labelOf } from '../../runs/run-state.ts';
-import { takes } from '../stored/phases.ts';
-import type { Run, RunHead, StoredStart } from '../stored/run.ts';
+import type { Run, RunHead } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
-
-export type Command = Cancel | { readonly type: 'retry'; readonly conditions: Conditions };
-
-interface Cancel {
-  readonly type: 'cancel';
-  /** Becomes the run's error. */
-  readonly why: string;
-  readonly conditions: Conditions;
-  /** Where its event is. */
-  readonly at?: Pick<Delivery, 'partition' | 'offset'>;
-}
-
-/** From a handle, or the workflow's `cancelOn`. */
-export function commandOfEvent(at: Delivery, cancelOn: string | undefined): Command | null {
-  const { type, data } = at.event;
-  const conditions = propertiesOf(data);
-  if (type === COMMANDS.retry) return { type: 'retry', conditions };
-  if (type === COMMANDS.cancel) return { type: 'cancel', why: cancelText(undefined), conditions, at };
-  return type === cancelOn ? { type: 'cancel', why: cancelText(type), conditions: {} } : null;
-}
-
-/** From `setState`, which the page, the command line and `retryRun` use. */
-export function commandOfTimer({ name, data }: Pick<Timer, 'name' | 'data'>): Command | null {
-  const conditions = propertiesOf(data);
-  if (name === 'retry') return { type: 'retry', conditions };
-  return name === 'cancel' ? { type: 'cancel', why: cancelText(undefined), conditions } : null;
-}
 
 /** @returns whether it has changed anything */
 export function obey(turn: Turn, command: Command): boolean {
@@ -82,7 +53,7 @@ function cancelEnding(turn: Turn, why: string): void {
 
 function retry(turn: Turn, { version }: Conditions): boolean {
   const { head, row } = turn.run;
-  if (!takes(head, 'retry')) return false;
+  if (row.retry === null && (head.held ?? head.stuck) === undefined) return false;
   if (version !== undefined) {
     // Its records have followed other rules.
     if (head.version === undefined || !(Number.isSafeInteger(version) && version >= 1)) return false;
@@ -95,12 +66,6 @@ function retry(turn: Turn, { version }: Conditions): boolean {
     turn.cached.replay = null;
   }
   return true;
-}
-
-/** A bulk cancel spares what was started after it began. An offset beyond its own is from before a move of the topic. */
-function isLater(start: StoredStart | undefined, { at, conditions }: Cancel): boolean {
-  const offset = start?.offset ?? -1;
-  return at !== undefined && offset >= (conditions.ends?.[at.partition] ?? Infinity) && offset < at.offset;
 }
 
 function isAtStep({ pending }: Run, wanted: string | undefined): boolean {

@@ -3,6 +3,7 @@
  * wrong with them, so they need no retry: their timer keeps firing until a process with their version gets it.
  */
 
+import { isNewer } from '../replay/fit.ts';
 import type { RunHead } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
 
@@ -12,21 +13,17 @@ const LOOK_MS = { first: 2000, max: 300_000 };
 /** Call it at the end of a turn. @param before  what had stopped the run at the turn's start */
 export function awaitNewerCode(turn: Turn, before: RunHead['stuck']): void {
   const { stuck } = turn.run.head;
-  if (stuck !== undefined && stuck !== before && isNewer(turn)) lookAfter(turn, stuck, LOOK_MS.first);
+  if (stuck !== undefined && stuck !== before && isNewer(turn.cached)) lookAfter(turn, stuck, LOOK_MS.first);
 }
 
 /** Call it when the timer `continue` fires. */
 export function lookForNewerCode(turn: Turn): void {
   const { head } = turn.run;
   if (head.stuck?.lookAfterMs === undefined) return;
-  if (isNewer(turn)) return lookAfter(turn, head.stuck, Math.min(2 * head.stuck.lookAfterMs, LOOK_MS.max));
+  if (isNewer(turn.cached)) return lookAfter(turn, head.stuck, Math.min(2 * head.stuck.lookAfterMs, LOOK_MS.max));
   // Unlike after a retry, steps that have used up their attempts stay held.
   delete head.stuck;
   Object.assign(turn.cached, { replay: null, toUndo: null });
-}
-
-function isNewer({ run, cached }: Turn): boolean {
-  return (run.head.version ?? 0) > (cached.services.workflow.version ?? 0);
 }
 
 function lookAfter({ timers }: Turn, stuck: NonNullable<RunHead['stuck']>, afterMs: number): void {

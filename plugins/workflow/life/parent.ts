@@ -1,10 +1,11 @@
 /** A run as the child of another. runs/owner.ts has what the two tell each other. */
 
 import type { CloudEvent, TaskPause } from '../../../core/hooks/index.ts';
+import type { Command } from '../../runs/commands.ts';
 import { isSameChild, noChild, noticeTo, PAUSED } from '../../runs/owner.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import type { RunHead } from '../stored/run.ts';
-import { type Command, obey } from './commands.ts';
+import { obey } from './commands.ts';
 import { addCaller } from './starts.ts';
 import type { Turn } from './turn.ts';
 

@@ -4,13 +4,12 @@
  */
 
 import { type Entries, faultInReply } from '../../../core/hooks/index.ts';
+import { withAsker } from '../../runs/callers.ts';
 import type { RunOutcome } from '../../runs/commands.ts';
 import { keepOutcome, lostOutcome, outcomeEntry } from '../../runs/outcomes.ts';
 import { refusalText } from '../../runs/refused-start.ts';
 import type { Run } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
-
-const WAITING_MAX = 100;
 
 /** @param wanted  the run's number. Without one, the reply comes at once */
 export async function askForResult(
@@ -19,19 +18,13 @@ export async function askForResult(
   wanted: number | undefined,
   entries: Entries,
 ): Promise<void> {
-  const { head, extras } = turn.run;
-  const number = wanted ?? extras.next?.number ?? head.number ?? 0;
-  if (wanted === undefined && head.deadStart !== undefined)
-    return reply(turn, to, { status: 'failed', run: number, error: refusalText(head.deadStart) });
-  const { waiting = [] } = head.asked ?? {};
+  const { head } = turn.run;
   const outcome =
-    outcomeOf(turn.run, number) ?? (await entries.get<RunOutcome>(outcomeEntry(number))) ?? lostOutcome(number);
-  const waits = outcome.status === 'open' && wanted !== undefined;
-  const callers = waits ? [...waiting, [to, number] as const] : [...waiting];
-  for (const [oldest, run] of callers.splice(0, callers.length - WAITING_MAX))
-    reply(turn, oldest, { status: 'open', run });
-  head.asked = { waiting: callers };
-  if (!waits) reply(turn, to, outcome);
+    outcomeOf(turn.run, wanted) ??
+    (await entries.get<RunOutcome>(outcomeEntry(wanted ?? 0))) ??
+    lostOutcome(wanted ?? 0);
+  if (outcome.status !== 'open' || wanted === undefined) reply(turn, to, outcome);
+  else head.asked = { waiting: withAsker(head.asked?.waiting, [to, wanted], turn.replies) };
 }
 
 /** Replies to those whose runs have ended. */
@@ -62,12 +55,14 @@ function reply({ run, replies }: Turn, to: string, outcome: RunOutcome): void {
   replies.push({ to, reply: { ...outcome, value: undefined, entry } });
 }
 
-/** Undefined for a run that is neither the key's current nor its next one. */
+/** @param wanted  default: the run of the key's latest start. @returns undefined unless that is the key's current or next run */
 export function outcomeOf(
   { head, extras, result }: Pick<Run, 'head' | 'extras' | 'result'>,
-  run: number,
+  wanted: number | undefined,
 ): RunOutcome | undefined {
-  const { status, error, failure, stack, number = 0 } = head;
+  const { status, error, failure, stack, number = 0, deadStart } = head;
+  const run = wanted ?? extras.next?.number ?? number;
+  if (wanted === undefined && deadStart !== undefined) return { status: 'failed', run, error: refusalText(deadStart) };
   if (status === 'not-started') return { status: 'missing', run };
   if (run !== number) return run === extras.next?.number ? { status: 'open', run } : undefined;
   return status === 'running' ? { status: 'open', run } : { status, run, error, failure, stack, value: result?.value };

@@ -11,9 +11,10 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Handling, RequestError } from '../../../core/hooks/index.ts';
-import { cancelText, storedAtMsOf } from '../../runs/commands.ts';
-import { noReplyError } from '../../runs/errors.ts';
-import { causeOfRun, identityOf, runIdOf } from '../../runs/ids.ts';
+import { limitCallers } from '../../runs/callers.ts';
+import { cancelText, dueAtMsOf, storedAtMsOf } from '../../runs/commands.ts';
+import { causeOfRun, runIdOf } from '../../runs/ids.ts';
+import { runOfStart, withStart } from '../../runs/known-starts.ts';
 import { isOwned, isSameChild } from '../../runs/owner.ts';
 import { clearRefusal } from '../../runs/refused-start.ts';
 import { hasEnded } from '../../runs/run-state.ts';
@@ -24,10 +25,10 @@ import { keepEvent, takeEarlyCancel } from './early-events.ts';
 import { keepReplaced } from './results.ts';
 import type { Turn } from './turn.ts';
 
-const CALLERS_MAX = 100;
-const STARTS_MAX = 100;
 /** How many events can wait for the key's next run. They must fit into one commit. */
 const NEXT_EVENTS_MAX = 20;
+/** As the time of a refused request. `result` still finds it, and its caller may try again as if for the first time. */
+const LONG_AGO_MS = Number.MIN_SAFE_INTEGER;
 const HAS_RUN = 'the key already has a run';
 const OTHER_DATA = `${HAS_RUN} with other data`;
 const DROPPED = "is dropped, and the key's result is that run's. If each start must run, give each its own key";
@@ -49,7 +50,11 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
     return addCaller(turn, head.callers, caller, event);
   }
   if (!workflow.restart) return join(turn, event, caller);
-  const known = runOfStart(turn, event);
+  const known = runOfStart(
+    { starts: run.extras.starts, event: run.start?.event, number: head.number },
+    event,
+    run.nowMs - workflow.keepMs,
+  );
   if (known === (head.number ?? 0)) return join(turn, event, caller);
   const { next } = run.extras;
   if (next !== undefined && known === next.number) return setNext(turn, next, caller);
@@ -58,8 +63,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   if (next !== undefined) return joinNext(turn, next, event, caller);
   const action = run.row.start;
   if (action === 'join' || (action === 'runNextIfNew' && caller !== null && hasSameData(run, event))) {
-    // A caller that is refused may try again later.
-    if (caller === null || hasSameData(run, event)) remember(run, event, head.number);
+    remember(run, event, head.number, caller === null || hasSameData(run, event) ? run.nowMs : LONG_AGO_MS);
     return join(turn, event, caller);
   }
   const start = { ...(await checked(turn, event, call)), number: ++head.order };
@@ -92,8 +96,7 @@ async function checked({ run, cached: { services } }: Turn, event: CloudEvent, c
   const stored = copyOf(event);
   const outcome = await check(services.workflow.input, stored.data, 'the event that starts the run');
   if ('error' in outcome) throw outcome.error;
-  const delayMs = Number(event.workflowdelayms);
-  const dueAtMs = delayMs > 0 ? Math.ceil(storedAtMsOf(call, run.nowMs) + delayMs) : undefined;
+  const dueAtMs = dueAtMsOf(call, run.nowMs);
   const start = { event: stored, offset: call.offset, output: writeOutput(stored.data, outcome.value) };
   return { start, id: runIdOf(services.pipeline, call), cause: causeOfRun(call), dueAtMs, callers: [] };
 }
@@ -122,9 +125,9 @@ function setNext(turn: Turn, next: NewStart, caller: string | null): void {
 }
 
 function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string | null): void {
-  if (caller !== null && !hasSameData(next, event)) return refuse(turn, event, caller, OTHER_DATA);
-  remember(turn.run, event, next.number);
-  if (caller === null) refuse(turn, event, null, hasSameData(next, event) ? HAS_RUN : OTHER_DATA);
+  const isSame = hasSameData(next, event);
+  remember(turn.run, event, next.number, caller === null || isSame ? turn.run.nowMs : LONG_AGO_MS);
+  if (caller === null || !isSame) refuse(turn, event, caller, isSame ? HAS_RUN : OTHER_DATA);
   else setNext(turn, next, caller);
 }
 
@@ -168,23 +171,15 @@ function refuse({ replies, cached }: Turn, { type, id }: CloudEvent, caller: str
 
 /** @param event  the caller's, if it may be the run's parent */
 export function addCaller({ run, replies }: Turn, callers: string[], caller: string | null, event?: CloudEvent): void {
-  if (caller !== null && isOwned(event)) run.head.owner = caller;
-  if (caller === null || callers.push(caller) <= CALLERS_MAX) return;
-  // Rejects the oldest caller, except a parent workflow, which the error would stop.
-  const [to] = callers.splice(run.start?.event.workflowcall === undefined ? 0 : 1, 1);
-  replies.push({ to, error: noReplyError('too many requests wait for this run: try again once it has ended') });
+  if (caller === null) return;
+  if (isOwned(event)) run.head.owner = caller;
+  callers.push(caller);
+  limitCallers(callers, run.start?.event, replies);
 }
 
-/** The number of the run that this start has led to before. */
-function runOfStart({ run, cached }: Turn, event: CloudEvent): number | undefined {
-  const [id, sinceMs] = [identityOf(event), run.nowMs - cached.services.workflow.keepMs];
-  if (run.start !== undefined && id === identityOf(run.start.event)) return run.head.number ?? 0;
-  return run.extras.starts?.findLast(([known, atMs]) => known === id && atMs > sinceMs)?.[2];
-}
-
-/** Most keys get one start, so the list begins with their second. */
-function remember(run: Run, event: CloudEvent, number = 0): void {
-  const first = run.start === undefined ? [] : [[identityOf(run.start.event), run.nowMs, 0] as const];
-  const starts = [...(run.extras.starts ?? first), [identityOf(event), run.nowMs, number] as const];
-  run.setExtra('starts', starts.slice(-STARTS_MAX));
+function remember(run: Run, event: CloudEvent, number = 0, atMs = run.nowMs): void {
+  run.setExtra(
+    'starts',
+    withStart({ starts: run.extras.starts, event: run.start?.event }, [event, atMs, number], run.nowMs),
+  );
 }

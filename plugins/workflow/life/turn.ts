@@ -4,15 +4,10 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import {
-  faultInReply,
-  type LaterReply,
-  RequestError,
-  type Timer,
-  type TimerSetting,
-  traceOf,
-} from '../../../core/hooks/index.ts';
-import { messageOf, noReplyError, propertiesOf, recordOf, stackOf, UsageError } from '../../runs/errors.ts';
+import { type LaterReply, RequestError, type Timer, type TimerSetting } from '../../../core/hooks/index.ts';
+import { traceAndPriorityOf } from '../../runs/attempts.ts';
+import { repliesWith } from '../../runs/callers.ts';
+import { messageOf, propertiesOf, recordOf, stackOf, UsageError } from '../../runs/errors.ts';
 import { idOf, labelOf, ON_FAILURE } from '../../runs/run-state.ts';
 import { asStored, check } from '../../runs/values.ts';
 import { StepError } from '../context.ts';
@@ -21,7 +16,7 @@ import { deployFault } from '../old-rules/error-classes.ts';
 import { withoutLosers } from '../old-rules/lost-waits.ts';
 import { beginRewind, resetSteps } from '../old-rules/rewind.ts';
 import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
-import { noteConsumed } from '../replay/fit.ts';
+import { isNewer, noteConsumed } from '../replay/fit.ts';
 import { allowFix, nextLookMs, refuseIfIdle } from '../replay/plain-awaits.ts';
 import type { Replay, Request } from '../replay/replay.ts';
 import { isStartedChild, leaveChild, stopChild } from '../steps/child.ts';
@@ -34,10 +29,7 @@ import { awaitsOnFailure, errorOfRun } from './on-failure.ts';
 import { awaitsReply, reportOutliving, reportUnread, stopAfter, stopStep } from './stop.ts';
 import { abortUndos, undoNext } from './undo.ts';
 
-/** The maximum size of all replies in one commit. */
-const REPLIES_CHARS_MAX = 26_000_000;
 const NAMED_MAX = 5;
-const DEFAULT_PRIORITY = 3;
 
 export class Turn {
   readonly cached: CachedRun;
@@ -63,11 +55,10 @@ export class Turn {
   result() {
     const { run, timers, replies } = this;
     const labels = run.labels(this.cached.toUndo?.at(-1), this.#awaited);
-    const trace = (run.start && traceOf(run.start.event)) ?? undefined;
-    const priority = run.start && (run.start.event.priority ?? DEFAULT_PRIORITY);
     return Object.assign(
       run.takeChanges(),
-      { labels, timers, trace, priority, stream: this.hasReplaced ? null : undefined },
+      { labels, timers, stream: this.hasReplaced ? null : undefined },
+      traceAndPriorityOf(run.start?.event),
       replies.length > 0 && { replies },
     );
   }
@@ -166,25 +157,14 @@ export class Turn {
   /** Gives all callers the run's result or error. */
   answer(): void {
     const { head, result } = this.run;
+    const { status, error, stuck } = head;
     const callers = head.callers.splice(0);
-    if (callers.length === 0) return;
-    const reply = result?.value;
-    const json = JSON.stringify(reply) ?? '';
-    for (const [at, to] of callers.entries()) {
-      const fault = at * json.length > REPLIES_CHARS_MAX ? 'too many requests wait' : faultInReply(to, json);
-      this.replies.push(head.status === 'done' && fault === null ? { to, reply } : { to, error: this.#refusal(fault) });
-    }
-  }
-
-  #refusal(fault: string | null): RequestError {
-    const { status, error, stuck } = this.run.head;
-    if (status === 'done') return noReplyError(`the run is done, but ${fault}: read its result with stateOf`);
+    if (status === 'done') return void this.replies.push(...repliesWith(result?.value, callers));
     const message = [error, stuck && stuckText(stuck)].filter(Boolean).join('; then ');
-    const reason = status === 'cancelled' ? status : 'failed';
-    return Object.assign(
-      new RequestError(reason, message),
-      status === 'failed' && { cause: errorOfRun(this.run.head) },
-    );
+    for (const to of callers) {
+      const refusal = new RequestError(status === 'cancelled' ? status : 'failed', message);
+      this.replies.push({ to, error: Object.assign(refusal, status === 'failed' && { cause: errorOfRun(head) }) });
+    }
   }
 
   /** Gives `run` everything that it can have now, and starts what it then waits for. */
@@ -227,10 +207,9 @@ export class Turn {
   }
 
   /** If the replay has hit a bug, this reports the bug, which is the likelier cause of the missing steps. */
-  #holdMisfit({ misuse, outcome, services }: Replay, misfit: string): void {
+  #holdMisfit({ misuse, outcome }: Replay, misfit: string): void {
     const error = misuse ?? propertiesOf(outcome).error;
-    const isNewer = (this.run.head.version ?? 0) > (services.workflow.version ?? 0);
-    if (error === undefined || isDeclared(error) || isNewer) this.hold(misfit);
+    if (error === undefined || isDeclared(error) || isNewer(this.cached)) this.hold(misfit);
     else this.hold(error, 'run has failed at a point that it had already passed');
   }
 

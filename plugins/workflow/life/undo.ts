@@ -1,15 +1,15 @@
 /** Undoes the steps of a run, one task at a time and the last first. An undo is a closure of `run`, so a replay has to find it. */
 
-import type { EmittedEvent, TaskOutcome } from '../../../core/hooks/index.ts';
+import type { EmittedEvent, TaskOutcome, TimerSetting } from '../../../core/hooks/index.ts';
 import { isFinal, messageOf, messageWithCauses, stackOf } from '../../runs/errors.ts';
 import { idOf, labelOf } from '../../runs/run-state.ts';
 import { skipTo } from '../old-rules/skip-to-undo.ts';
 import type { CachedRun } from '../replay/cache.ts';
+import { isNewer } from '../replay/fit.ts';
 import type { Replay, Request } from '../replay/replay.ts';
 import { Call } from '../steps/send.ts';
 import { Step } from '../steps/step.ts';
 import { byOrder, type Run, type RunHead, type StoredStep } from '../stored/run.ts';
-import type { Turn } from './turn.ts';
 
 /** Starts the next undo, unless one is running or has failed. @returns its step; undefined once all are undone */
 export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boolean): Promise<StoredStep | undefined> {
@@ -65,13 +65,17 @@ function failUndo(run: Run, record: StoredStep, { error, stack }: Failure, thenE
 type Failure = Pick<StoredStep, 'error' | 'stack'>;
 
 /** For `thenEveryMs`. Call it at the end of a turn. @param before  what had stopped the run at the turn's start */
-export function awaitNextUndoAttempt({ run, timers }: Turn, before: RunHead['stuck']): void {
+export function awaitNextUndoAttempt(
+  { run, timers }: { readonly run: Run; readonly timers: Record<string, TimerSetting | null> },
+  before: RunHead['stuck'],
+): void {
   const { stuck } = run.head;
   if (stuck?.undo !== undefined && stuck !== before) timers.continue = { afterMs: Math.ceil(stuck.undo.thenEveryMs) };
 }
 
 /** Call it when the timer `continue` fires. The run stays held until an attempt succeeds. */
-export async function tryHeldUndo({ run, cached }: Turn): Promise<void> {
+export async function tryHeldUndo(cached: CachedRun): Promise<void> {
+  const { run } = cached;
   const record = run.steps.get(run.head.stuck?.undo?.step ?? '');
   if (record?.undo?.status !== 'failed') return;
   record.undo.status = 'pending';
@@ -99,8 +103,7 @@ export async function findUndo(cached: CachedRun, record: StoredStep): Promise<S
   const skipped = cached.run.rules.checksCode ? undefined : await skipTo(cached, record);
   const replay = await cached.replayed();
   // Older code may have a step of this name, whose undo reverses something else.
-  const isNewer = (cached.run.head.version ?? 0) > (cached.services.workflow.version ?? 0);
-  if (isNewer && replay.misfit !== null) return replay.misfit;
+  if (isNewer(cached) && replay.misfit !== null) return replay.misfit;
   // Replays past the step too, because its undo may use variables that `run` assigns later.
   while (await replay.settleNext());
   return stepWithUndo(replay, record) ?? whyMissing(replay, record, skipped);

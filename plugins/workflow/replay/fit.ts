@@ -13,11 +13,16 @@ export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: R
   if (run.rules.checksCode) run.head.consumed = { upTo, putOffAfter: putOff?.askedAfter };
 }
 
+/** Whether the run began with a later version than this code has. */
+export function isNewer({ run, services }: Pick<Replay, 'run' | 'services'>): boolean {
+  return (run.head.version ?? 0) > (services.workflow.version ?? 0);
+}
+
 /** Replays the consumed outcomes. @returns why the code does not fit, or null */
 export async function misfitOf(replay: Replay): Promise<string | null> {
   const { version = 0, consumed, order } = replay.run.head;
   const { version: deployed = 0 } = replay.services.workflow;
-  if (version > deployed)
+  if (isNewer(replay))
     return `the run has version ${version}, and the code has ${deployed || 'none'}: deploy version ${version} or later`;
   if (consumed === undefined) return null;
   const { upTo, putOffAfter = Infinity } = consumed;

@@ -8,7 +8,7 @@
 import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../../core/hooks/index.ts';
-import type { StepCall, StepRetry } from '../../runs/context.ts';
+import type { StepCall, StepRetry, WithGet } from '../../runs/context.ts';
 import { messageOf, UsageError } from '../../runs/errors.ts';
 import { dueTurn } from '../../runs/large-copies.ts';
 import { faultInName } from '../../runs/options.ts';
@@ -33,7 +33,7 @@ export interface Workflow {
   readonly reply: StandardSchema | undefined;
   readonly version?: number | undefined;
   readonly restart?: boolean | undefined;
-  readonly onFailure?: ((error: Error, event: CloudEvent, call: StepCall) => unknown) | undefined;
+  readonly onFailure?: ((error: Error, event: CloudEvent, call: WithGet<StepCall>) => unknown) | undefined;
   run(event: CloudEvent, context: Omit<LiveContext, 'options'>): unknown;
 }
 

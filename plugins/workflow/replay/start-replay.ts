@@ -1,8 +1,8 @@
 /** Calls `run` with its context. `show`, `now` and `log` need no records, so they are here in full. */
 
-import type { PluginLog } from '../../../core/hooks/index.ts';
 import { scopes } from '../../runs/scope.ts';
 import { asStored } from '../../runs/values.ts';
+import { logOf } from '../../runs/warnings.ts';
 import type { WaitOptions } from '../context.ts';
 import type { SimilarWaits } from '../old-rules/lost-waits.ts';
 import { child } from '../steps/child.ts';
@@ -31,7 +31,7 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
     show: (json) => show(replay, json),
     version: run.head.version ?? 0,
     now: () => replay.nowMs,
-    log: logOf(replay),
+    log: logOf(services.key, services.log, () => isHeard(replay)),
   });
   if (run.rules.checksCode) replay.misfit = await misfitOf(replay);
   return replay;
@@ -41,13 +41,6 @@ function show(replay: Replay, json: unknown): void {
   if (replay.accepts('show')) replay.shown = { value: asStored(json, 'the value of show') };
 }
 
-function logOf(replay: Replay): PluginLog {
-  const { key, log } = replay.services;
-  const { head } = replay.run;
-  const isHeard = (): boolean =>
-    scopes.getStore()?.inside !== undefined || (!replay.isRepeating && (!head.undoing || head.isCancelling === true));
-  return {
-    info: (text) => void (isHeard() && log.info(`run ${JSON.stringify(key)}: ${text}`)),
-    warn: (text, stack) => void (isHeard() && log.warn(`run ${JSON.stringify(key)}: ${text}`, stack)),
-  };
+function isHeard({ isRepeating, run: { head } }: Replay): boolean {
+  return scopes.getStore()?.inside !== undefined || (!isRepeating && (!head.undoing || head.isCancelling === true));
 }

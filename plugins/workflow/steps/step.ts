@@ -11,7 +11,16 @@
 
 import { AsyncResource } from 'node:async_hooks';
 import type { TaskContext, TaskOutcome } from '../../../core/hooks/index.ts';
-import { DECLARED, marked, SKIPPED, skipped, taskOf } from '../../runs/attempts.ts';
+import {
+  asksToWait,
+  contextOf,
+  DECLARED,
+  isTriedAgain,
+  marked,
+  SKIPPED,
+  skipped,
+  taskOf,
+} from '../../runs/attempts.ts';
 import type { StepContext, WithGet } from '../../runs/context.ts';
 import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../../runs/errors.ts';
 import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
@@ -84,7 +93,8 @@ export class Step extends Request {
       const value = await this.#call({ warn, inside: label }, () => this.#action(this.#contextOf(record, task)));
       return asStored(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
-      if (!this.#isRetried(record, task, error)) throw this.replay.run.rules.holdsErrors ? marked(error) : error;
+      if (!isTriedAgain(task, error, taskOf(this.options, record)))
+        throw this.replay.run.rules.holdsErrors ? marked(error) : error;
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
       record.error = messageOf(error);
       if (isLast()) throw skipped(`it is not retried, because its run is ending: ${messageOf(error)}`);
@@ -110,7 +120,7 @@ export class Step extends Request {
         })),
       );
     } catch (error) {
-      if (this.#isRetried(record, task, error) && !asksToWait(error))
+      if (isTriedAgain(task, error, taskOf(this.options, record.undo ?? record)) && !asksToWait(error))
         warn(`undo ${record.name}`, `${inside} failed, and is retried: ${messageOf(error)}`, error);
       throw error;
     }
@@ -122,10 +132,10 @@ export class Step extends Request {
   }
 
   #contextOf(record: StoredStep, task: WithGet<TaskContext>): WithGet<StepContext> {
-    const { attempt, signal, write, checkpoint, resumed: own, get } = task;
+    const { resumed: own } = task;
     const id = this.#idOf(record, record.undo === undefined ? 'step' : `undo${record.kind ?? ''}`);
     const resumed = own !== undefined || record.undo !== undefined ? own : copyOf(record.checkpoint);
-    return { id, attempt: attempt + ((record.undo ?? record).attempts ?? 0), signal, write, checkpoint, resumed, get };
+    return { ...contextOf(task, id, (record.undo ?? record).attempts), resumed };
   }
 
   /** The `*` keeps an escaped name apart from a name that only looks like one. */
@@ -133,12 +143,6 @@ export class Step extends Request {
     const tail =
       hasRawId || HEADER_VALUE.test(name) ? `:${name}` : `*:${encodeURIComponent(Buffer.from(name).toString())}`;
     return `${this.replay.run.head.id}${round === undefined ? '' : `.${round}`}:${kind}:${nth}${tail}`;
-  }
-
-  #isRetried(record: StoredStep, { attempt, signal }: TaskContext, error: unknown): boolean {
-    const { retryable, unavailable } = propertiesOf(error);
-    const hasAttempts = attempt < taskOf(this.options, record.undo ?? record).retry.attempts;
-    return !signal.aborted && (unavailable === true || asksToWait(error) || (retryable !== false && hasAttempts));
   }
 }
 
@@ -159,8 +163,4 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   if (mayFail || !run.rules.holdsErrors)
     run.end(record, 'failed', { attempts, isExhausted: true, ...failureOf(error) });
   else run.hold(record, { attempts, ...failureOf(error) });
-}
-
-function asksToWait(error: unknown): boolean {
-  return propertiesOf(error).usesAttempt === false;
 }

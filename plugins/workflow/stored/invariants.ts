@@ -1,5 +1,7 @@
 /** What is true of a run after each turn. */
 
+import { appendFileSync } from 'node:fs';
+import { UsageError } from '../../runs/errors.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import type { Run } from './run.ts';
 
@@ -14,6 +16,19 @@ const INVARIANTS: Readonly<Record<string, (run: Run) => boolean>> = {
 };
 const CHECKS = Object.entries(INVARIANTS);
 
-export function brokenInvariants(run: Run): string[] {
-  return CHECKS.filter(([, holds]) => !holds(run)).map(([name]) => name);
+/** The turn commits nothing, and `onFailure` holds the run. */
+export class BrokenInvariant extends UsageError {}
+
+/** Call it at the start of a turn, because a repair may have broken some. @returns the check for the turn's end */
+export function watchInvariants(run: Run): () => void {
+  const kept = CHECKS.filter(([, holds]) => holds(run));
+  return () => {
+    const [broken] = kept.find(([, holds]) => !holds(run)) ?? [];
+    if (broken === undefined) return;
+    const error = new BrokenInvariant(`a bug in Threadkeeper would break the rule "${broken}": please report it`);
+    // The project's tests fail on it, as on the runtime's invariants: see runtime/kit/test-checks.ts.
+    const file = process.env.TK_TEST_VIOLATIONS_FILE;
+    if (file !== undefined) appendFileSync(file, `${JSON.stringify(error.stack)}\n`);
+    throw error;
+  };
 }

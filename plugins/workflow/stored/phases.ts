@@ -9,6 +9,7 @@
  */
 
 import type { LabelSettings } from '../../../core/hooks/index.ts';
+import { isLabelledRunning } from '../../runs/commands.ts';
 import type { WorkflowRun } from '../../runs/run-state.ts';
 
 export type Phase =
@@ -29,7 +30,6 @@ export type Phase =
 export interface Life extends Pick<WorkflowRun, 'status' | 'undoing' | 'dueAtMs' | 'version'> {
   readonly hasReturned?: true;
   readonly held?: object | undefined;
-  readonly stuck?: object | undefined;
 }
 
 /** Null: nothing happens. */
@@ -118,12 +118,7 @@ export function rowOf(life: Life): Row {
   return rulesOf(life).table[phaseOf(life)];
 }
 
-/** Whether this command would change the run. */
-export function takes(life: Life, command: 'retry' | 'cancel' | 'skipUndo'): boolean {
-  return rowOf(life)[command] !== null || (command === 'retry' && (life.held ?? life.stuck) !== undefined);
-}
-
-/** `retryRun` and the page set the label `status` with their timer `retry`, so that nobody sees the old failure until that fires. */
+/** Whether the older form of a retry has labelled the run, which has not taken it yet. */
 export function isRetried(life: Life, labels: LabelSettings): boolean {
-  return labels?.status === 'running' && (life.held !== undefined || rowOf(life).retry === 'rewind');
+  return isLabelledRunning(labels) && (life.held !== undefined || rowOf(life).retry === 'rewind');
 }

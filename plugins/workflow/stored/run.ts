@@ -12,6 +12,8 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../../core/hooks/index.ts';
+import type { Askers } from '../../runs/callers.ts';
+import type { KnownStarts } from '../../runs/known-starts.ts';
 import type { KeptOutcomes } from '../../runs/outcomes.ts';
 import { type Refusal, showsRefusal } from '../../runs/refused-start.ts';
 import {
@@ -64,7 +66,7 @@ export interface RunHead
   /** Steps and events up to this number belong to a run that it has replaced. Each commit removes some. */
   replacedUpTo?: number;
   /** See results.ts. */
-  asked?: { readonly waiting: readonly (readonly [to: string, run: number])[] } | undefined;
+  asked?: { readonly waiting: Askers } | undefined;
   kept?: KeptOutcomes | undefined;
   /** Changes with each commit. A cached run is used only if its token matches. */
   token: string;
@@ -200,7 +202,7 @@ export interface NewStart extends Pick<RunHead, 'id' | 'cause' | 'dueAtMs' | 'ca
 interface Extras {
   shown?: { readonly value?: unknown } | undefined;
   next?: NewStart | undefined;
-  starts?: readonly (readonly [id: string, atMs: number, run: number])[] | undefined;
+  starts?: KnownStarts | undefined;
 }
 
 /** The `data` of each task. */

@@ -1,6 +1,13 @@
 /** What the handle reads of jobs and workflows, also while their events are not handled. */
 
-import { NonRetryableError, type StandardSchema } from '../../../../core/hooks/index.ts';
+import {
+  defineHandler,
+  defineZnode,
+  fields,
+  NonRetryableError,
+  number,
+  type StandardSchema,
+} from '../../../../core/hooks/index.ts';
 import {
   defineJob,
   defineWorkflow,
@@ -12,6 +19,7 @@ import {
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 
@@ -19,6 +27,7 @@ const t = suite('plugins/workflow, reads');
 const MINUTE = 60_000;
 const WORK_MS = 10_000;
 const k = { key: 'k' };
+const flag = defineZnode('/flag', fields({ n: number() }), { default: { n: 7 } });
 
 let topology: TestTopology;
 let calls: unknown[];
@@ -198,18 +207,62 @@ for (const [kind, definition] of Object.entries({ job, workflow: flow })) {
     });
 }
 
-t("a caller whose start is dropped before it is handled does not get the result of the key's earlier job", async () => {
-  const runs = await open(job);
-  await runs.start('first', k);
-  await runs.result('k');
-  await topology.pause('w');
-  await runs.start('second', k);
-  const dropping = topology.clock.wait(MINUTE, new AbortController().signal).then(async () => {
-    await topology.cancel('w', k);
-    await topology.resume('w');
+for (const [kind, definition] of Object.entries({ job, workflow: flow }))
+  t(
+    `a caller whose start is dropped before it is handled does not get the result of the key's earlier ${kind}`,
+    async () => {
+      const runs = await open(definition);
+      await runs.start('first', k);
+      await runs.result('k');
+      await topology.pause('w');
+      await runs.start('second', k);
+      const dropping = topology.clock.wait(MINUTE, new AbortController().signal).then(async () => {
+        await topology.cancel('w', k);
+        await topology.resume('w');
+      });
+      const [found] = await Promise.all([failure(runs.result('k')), dropping]);
+      assert.match(found, /RequestError.*its start was cancelled/);
+    },
+  );
+
+t(
+  'a request that is refused after a start does not take the result from its caller, and can be sent again',
+  async () => {
+    const runs = await open(flow);
+    const request = () => topology.request('w', { type: 'start', id: 'same', partitionkey: 'k', data: 'other' });
+    await topology.pause('w');
+    await runs.start('first', k);
+    const refused = failure(request());
+    const resuming = topology.clock.wait(1000, new AbortController().signal).then(() => topology.resume('w'));
+    await eventually(() => topology.events('w').length === 2);
+    const [result] = await Promise.all([runs.result('k'), resuming]);
+    assert.equal([result, await request()], ['first', 'other']);
+    assert.match(await refused, /other data/);
+  },
+);
+
+t("onFailure and a call's undo can read live configuration", async () => {
+  const reply = defineHandler({ name: 'bank', create: () => ({ handle: () => ({ reply: 1 }) }) });
+  const failing = defineWorkflow({
+    name: 'w',
+    version: 1,
+    async run(_, { call }) {
+      await call('pay', 'bank', { type: 'pay' }, { undo: async (_, { get }) => void calls.push((await get(flag)).n) });
+      throw new NonRetryableError('no');
+    },
+    onFailure: async (_, __, { get }) => calls.push((await get(flag)).n),
   });
-  const [found] = await Promise.all([failure(runs.result('k')), dropping]);
-  assert.match(found, /RequestError.*its start was cancelled/);
+  const mail = defineJob({
+    name: 'mail',
+    run: () => Promise.reject(new NonRetryableError('no')),
+    onFailure: async (_, __, { get }) => calls.push((await get(flag)).n),
+  });
+  topology = await testTopology({ propagator: 'log', handlers: [failing, mail, reply] });
+  for (const runs of [runsOf(topology, failing), runsOf(topology, mail)]) {
+    await runs.start(undefined, k);
+    assert.match(await failure(runs.result('k')), /is failed/);
+  }
+  assert.equal(calls, [7, 7, 7]);
 });
 
 t("a job's cancel that is not read ends its result and its stream at once", async () => {
