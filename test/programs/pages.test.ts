@@ -2,10 +2,8 @@
  * What the pages of the manual show works: their programs run, their configurations are accepted.
  */
 
-import { execFile } from 'node:child_process';
-import { copyFileSync, readdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { promisify } from 'node:util';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { runExample } from '../support/doc-examples/run-example.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
@@ -14,7 +12,6 @@ import { typeCommand } from '../support/typed-commands.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const t = suite('programs/pages');
-const run = promisify(execFile);
 
 let servers: TestEnsemble | null = null;
 t.after(() => servers?.close());
@@ -28,9 +25,11 @@ const PROJECTS = [
   'README.md',
   'docs/apps.md',
   'docs/configuration.md',
+  'docs/deploying.md',
   'docs/getting-started.md',
   'docs/testing.md',
   'docs/threads.md',
+  'docs/writing-plugins.md',
 ];
 
 interface Block {
@@ -46,7 +45,7 @@ function blocksOf({ text }: Page, language: RegExp): readonly Block[] {
 
 for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
-  // Modules, tests and programs with an rc file are files of a project: see below, first-pages.test.ts and install/shop.test.ts.
+  // Modules, tests and programs with an rc file are files of a project: see first-pages.test.ts, guides.test.ts and install/shop.test.ts.
   const saved = PROJECTS.includes(path) ? [...page.files.values()] : [];
   const own = programs.filter(
     ({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code),
@@ -87,26 +86,5 @@ for (const { path, page } of pages) {
     });
   }
 }
-
-t('docs/threads.md: its program prints the hash', async () => {
-  const project = makePageProject(readPage('docs/threads.md'));
-  try {
-    assert.match((await run(process.execPath, ['main.mjs'], { cwd: project.path })).stdout, /^[\da-f]{8}$/m);
-  } finally {
-    project.remove();
-  }
-});
-
-t('docs/writing-plugins.md: the tests of its plugins pass', async () => {
-  const project = makePageProject(readPage('docs/writing-plugins.md'));
-  try {
-    copyFileSync(join(ROOT, 'examples/queue-propagator.mjs'), join(project.path, 'queue-propagator.mjs'));
-    const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap'], { cwd: project.path });
-    assert.match(stdout, /^# pass [1-9]/m);
-    assert.match(stdout, /^# fail 0$/m);
-  } finally {
-    project.remove();
-  }
-});
 
 t.run();

@@ -1,0 +1,95 @@
+/** The files that the guides to threads, plugins and deploys have their reader save. pages.test.ts runs the other programs. */
+
+import { execFile } from 'node:child_process';
+import { copyFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { eventually } from '../support/eventually.ts';
+import { makePageProject, type Page, readPage } from '../support/page-files.ts';
+import { assert, suite } from '../support/suite.ts';
+import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+
+const ROOT = resolve(import.meta.dirname, '../../..');
+const t = suite('programs/guides');
+const run = promisify(execFile);
+
+async function inProject(page: Page, use: (cwd: string) => Promise<void>): Promise<void> {
+  const project = makePageProject(page);
+  try {
+    await use(project.path);
+  } finally {
+    project.remove();
+  }
+}
+
+/** Rejects as soon as the program ends without that output. */
+async function printed(program: ThreadkeeperProcess, pattern: RegExp): Promise<RegExpExecArray> {
+  let hasEnded = false;
+  void program.ended.then(() => (hasEnded = true));
+  await eventually(() => hasEnded || pattern.test(program.stdout));
+  const match = pattern.exec(program.stdout);
+  if (match === null) throw new Error(`it ended without printing ${pattern}:\n${program.stdout}${program.stderr}`);
+  return match;
+}
+
+/** Each page, and the heading before which its reader runs `main.mjs`. */
+const RUNS = [
+  ['docs/threads.md', '## Change the number of threads'],
+  ['docs/threads.md', '## The file'],
+  ['docs/writing-plugins.md', '## A generator'],
+] as const;
+
+for (const [path, until] of RUNS) {
+  t(`${path}: before "${until}", main.mjs prints what the page shows`, async () => {
+    const page = readPage(path, until);
+    const shown = [...page.text.matchAll(/`node main\.mjs` prints:\n\n```text\n([^`]+)```/g)].at(-1)?.[1];
+    await inProject(page, async (cwd) => {
+      const { exitCode, stdout, stderr } = await runThreadkeeper([], { cwd, main: 'main.mjs' });
+      assert.equal({ exitCode, stdout }, { exitCode: 0, stdout: shown }, stdout + stderr);
+    });
+  });
+}
+
+t('docs/writing-plugins.md: its shop bills orders until Ctrl-C', async () => {
+  await inProject(readPage('docs/writing-plugins.md'), async (cwd) => {
+    const shop = new ThreadkeeperProcess([], { cwd, main: 'shop.mjs' });
+    try {
+      await printed(shop, /bob owes 5 GBP/);
+    } finally {
+      await shop.signal('SIGINT');
+    }
+  });
+});
+
+t('docs/writing-plugins.md: the tests of its plugins pass', async () => {
+  await inProject(readPage('docs/writing-plugins.md'), async (cwd) => {
+    copyFileSync(join(ROOT, 'examples/queue-propagator.mjs'), join(cwd, 'queue-propagator.mjs'));
+    const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap'], { cwd });
+    assert.match(stdout, /^# pass [1-9]/m);
+    assert.match(stdout, /^# fail 0$/m);
+  });
+});
+
+t('docs/deploying.md: the second server is a guest, and takes over when the first one stops', async () => {
+  await inProject(readPage('docs/deploying.md'), async (cwd) => {
+    const servers: ThreadkeeperProcess[] = [];
+    const deploy = async (release: string) => {
+      const server = new ThreadkeeperProcess([], { cwd, main: 'server.mjs', env: { PORT: '0', RELEASE: release } });
+      servers.push(server);
+      const [, port] = await printed(server, /port (\d+)\n/);
+      return { server, greet: async () => await (await fetch(`http://127.0.0.1:${port}`)).text() };
+    };
+    try {
+      const old = await deploy('v1');
+      const next = await deploy('v2');
+      assert.is(await next.greet(), 'hello from v1');
+      assert.is(await old.server.signal('SIGINT'), 0);
+      assert.is(await next.greet(), 'hello from v2');
+      assert.is(await next.server.signal('SIGTERM'), 0);
+    } finally {
+      await Promise.all(servers.map((server) => server.kill9()));
+    }
+  });
+});
+
+t.run();
