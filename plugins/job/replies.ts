@@ -5,7 +5,7 @@ import { repliesWith } from '../runs/callers.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { errorOf } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
-import { NOTICES } from '../runs/owner.ts';
+import { INTERRUPTED_JOB, isOwned, NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
 import type { ErrorRecord } from '../runs/run-state.ts';
 import { isExhausted } from './actions.ts';
@@ -46,7 +46,11 @@ export function errorOfJob(job: Job): Error {
 
 export function repliesToCallers(job: Job): LaterReply[] {
   const { phase, callers = [], error = phase } = job;
-  if (phase === 'cancelled') return callers.map((to) => ({ to, error: new RequestError(phase, error) }));
+  if (phase === 'cancelled') {
+    const isInterrupted = isOwned(job.start.event) && job.run?.isUncertain;
+    const more = isInterrupted && { cause: errorOf({ name: INTERRUPTED_JOB, message: 'it may have had its effect' }) };
+    return callers.map((to) => ({ to, error: Object.assign(new RequestError(phase, error), more) }));
+  }
   if (phase === 'failed') {
     // The reason `dead-letter` holds a workflow that has called it.
     const failure = new RequestError(isExhausted(job) ? 'dead-letter' : 'failed', error);

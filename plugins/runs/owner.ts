@@ -14,6 +14,9 @@ import { errorOf } from './errors.ts';
 /** The names of a notice's cause. A job that has used up its attempts sends `failedJob` to any workflow that waits for it. */
 export const NOTICES = { held: 'HeldChild', resumed: 'ResumedChild', failedJob: 'FailedJob' } as const;
 
+/** The name of the cause with which a cancelled job says that an attempt may have had its effect. */
+export const INTERRUPTED_JOB = 'InterruptedJob';
+
 /** Why a child that is ending holds its parent. */
 export const PAUSED = 'its pipeline is paused, so it cannot end. Both continue once you resume it';
 

@@ -17,7 +17,7 @@ import {
   type WorkflowRun,
 } from '../runs/run-state.ts';
 import { copyOf, heapBytesOf, sizeOf } from '../runs/values.ts';
-import { isStartedChild } from './steps/child.ts';
+import { cancelOfOrphan, isStartedChild } from './steps/child.ts';
 import { isRetried } from './stored/phases.ts';
 import {
   byOrder,
@@ -65,6 +65,7 @@ const STEP = [
 
 export const RUN_VIEW: StateView = {
   bytesOf: (state) => (isHead(state) ? heapBytesOf(state) : 0),
+  onErasedRequest: (data) => cancelOfOrphan(data),
 
   show(state, key) {
     if (!isHead(state) && issueInRun(state) !== null) return state;

@@ -1,6 +1,6 @@
 /** Lets a handler that spreads a value over state and entries show it to programs as one state. */
 
-import type { Delivery } from '../contracts.ts';
+import type { Delivery, EmittedEvent } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
 import type { Labels } from '../labels/labels.ts';
 import type { KeyChange, KeyRecord } from '../state/key-record.ts';
@@ -77,6 +77,8 @@ export interface StateView {
   statusOf?(key: CurrentKey): string | undefined;
   /** Whether the event may abort its key's tasks. None of them starts while such an event is stored and not handled. */
   stopsTasks?(event: CloudEvent): boolean;
+  /** An erase removes a key's open requests without calling `onTask`. For each, it first emits what this returns for the task's `data`. */
+  onErasedRequest?(data: unknown): EmittedEvent | undefined;
 }
 
 export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored: StoredEntries): ViewedKey {

@@ -19,7 +19,7 @@ import type { RunPlugin } from '../../runs/definition.ts';
 import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, UsageError } from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
 import { faultInOptions } from '../../runs/options.ts';
-import { NOTICES } from '../../runs/owner.ts';
+import { INTERRUPTED_JOB, NOTICES } from '../../runs/owner.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import type { ChildOptions } from '../context.ts';
@@ -97,9 +97,18 @@ export function hearChild(run: Run, record: StoredStep, outcome: TaskOutcome, th
   const { error } = outcome;
   if (error?.code === 'dead-letter') return onNotice(run, record, error, thenEveryMs);
   run.release(record);
+  // A timeout, or an abort by hand, ends only the request. The child still needs its cancel.
+  if (error?.code === 'timeout' || error?.code === 'expired' || error?.name === 'AbortError')
+    return void Object.assign(record, { task: undefined, stop: record.stop ?? { sent: 0, timeout: failureOf(error) } });
   if (record.stop !== undefined) return onStopped(run, record, record.stop, outcome);
-  if (error?.code !== 'timeout' && error?.code !== 'expired') return endCall(run, record, outcome);
-  Object.assign(record, { task: undefined, stop: { sent: 0, timeout: failureOf(error) } });
+  if (error?.code === 'cancelled' && !mayHaveFinished(error)) record.hasNoEffect = true;
+  endCall(run, record, outcome);
+}
+
+/** Otherwise a child that responds with an error has undone itself. */
+function mayHaveFinished({ cause }: Error): boolean {
+  const { code, name } = propertiesOf(cause);
+  return code === NO_REPLY_CODE || name === INTERRUPTED_JOB;
 }
 
 function onNotice(run: Run, record: StoredStep, error: { readonly cause?: unknown }, thenEveryMs?: number): void {
@@ -117,7 +126,7 @@ function onNotice(run: Run, record: StoredStep, error: { readonly cause?: unknow
 
 function onStopped(run: Run, record: StoredStep, stop: ChildStop, { result, error }: TaskOutcome): void {
   delete record.task;
-  if (error === undefined || propertiesOf(error.cause).code === NO_REPLY_CODE) {
+  if (error === undefined || mayHaveFinished(error)) {
     stop.hasFinished = true;
     record.result = result;
   } else if (error.code === 'failed' || error.code === 'cancelled') {

@@ -35,6 +35,7 @@ export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
 const COMMIT_MAX = { changes: 400, bytes: 2_000_000 } as const;
 const LEFTOVERS_PER_COMMIT = 1000;
 const LABEL_MAX = 200;
+const UNITS = Object.entries({ h: 3_600_000, min: 60_000, s: 1000 });
 
 export interface RunHead
   extends Refusal,
@@ -531,7 +532,9 @@ function holdTextOf(step: StoredStep): string {
 }
 
 function intervalText(thenEveryMs: number | undefined): string {
-  return thenEveryMs ? `. It is tried again every ${thenEveryMs} ms (thenEveryMs)` : '';
+  if (!thenEveryMs) return '';
+  const [unit, ms] = UNITS.find(([, one]) => thenEveryMs % one === 0) ?? ['ms', 1];
+  return `. It is tried again every ${thenEveryMs / ms} ${unit} (thenEveryMs)`;
 }
 
 /** Readers of a stream see it, so the usual step's task has just its name. */

@@ -4,12 +4,14 @@
  * its way may add more.
  */
 
-import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import { ROUND_KEYS_MAX, TombstoneScan } from '../../../../core/events/erase/erased-records.ts';
 import type { Backlog } from '../../../../core/events/scheduling/fair/backlog.ts';
 import type { DroppedEvent } from '../../../../core/events/scheduling/scheduler.ts';
 import { deliveryIn, type StoreRecord, type WaitingEvent } from '../../../../core/events/state/record-format.ts';
+import { isTaskNote, valueIn } from '../../../../core/events/tasks/task-record.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { HandlerRunner } from '../base/handler/handler-runner.ts';
 import { removalOf } from '../base/state/pipeline-store.ts';
@@ -31,6 +33,12 @@ interface Erased {
   readonly tombstones: readonly StoreRecord[];
 }
 
+/** What the handler's view emits for an erased request. */
+interface Withdrawal {
+  readonly partition: number;
+  readonly emitted: EmittedEvent;
+}
+
 interface Pass {
   /** Null before its first round. */
   scan: TombstoneScan | null;
@@ -44,6 +52,7 @@ interface SinkParts {
   readonly runner: Pick<HandlerRunner, 'recall' | 'abort' | 'erase'>;
   readonly executor: Pick<Executor, 'commitResult'>;
   readonly commits: Commits;
+  readonly view: StateView | undefined;
   readonly signal: AbortSignal;
   readonly onDropped: (deliveries: readonly Delivery[]) => void;
   /** Lets the sink act, and resolves at its next change. */
@@ -69,7 +78,9 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
       pass.scan = null;
       continue;
     }
-    const { erased, isBusy } = round;
+    const { erased, withdrawals, isBusy } = round;
+    // They come first, so that a crash cannot lose them.
+    for (const one of withdrawals) commits.add(commitOfWithdrawal(one));
     for (const part of partsOf(erased, intake.store.topic.own.current?.batchMax ?? Infinity)) {
       pending += 1;
       commits.add(
@@ -94,7 +105,7 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
 }
 
 /** @returns what to commit, by partition, because one that moves fails its whole commit */
-function drop(keys: KeySelection, pass: Pass, { intake, runner, onDropped }: SinkParts) {
+function drop(keys: KeySelection, pass: Pass, { intake, runner, view, onDropped }: SinkParts) {
   const { scheduler, store, feed } = intake;
   const { prefix, listed } = keys;
   const isOwn = (home: number): boolean => intake.partitionOf(home) !== null;
@@ -119,6 +130,7 @@ function drop(keys: KeySelection, pass: Pass, { intake, runner, onDropped }: Sin
   onDropped(dropped.map(({ delivery }) => delivery));
   // A result that is still to be committed may write a note again.
   const records = tombstones.filter(({ type }) => type === 'key' || !isBusy);
+  const withdrawals = withdrawalsFor(records, intake, view);
   const homes = records.flatMap(({ partition }) => intake.partitionOf(partition) ?? []);
   const erased = [...new Set([...dropped.map(({ partition }) => partition), ...homes])].map((partition): Erased => {
     const events = dropped.filter((event) => event.partition === partition);
@@ -131,7 +143,27 @@ function drop(keys: KeySelection, pass: Pass, { intake, runner, onDropped }: Sin
     return { partition, settles, tombstones: [...waiting, ...own] };
   });
   // An event that a seek has cleared stays in its pack until it is swept.
-  return { erased, isBusy: isBusy || feed.backlog.isSweeping };
+  return { erased, withdrawals, isBusy: isBusy || feed.backlog.isSweeping };
+}
+
+function withdrawalsFor(
+  tombstones: readonly StoreRecord[],
+  intake: SinkParts['intake'],
+  view?: StateView,
+): Withdrawal[] {
+  return tombstones.flatMap((one) => {
+    if (view?.onErasedRequest === undefined || one.type !== 'note' || !isTaskNote(one.name)) return [];
+    const task = intake.store.mirror.read((records) => records.task(one.name));
+    const emitted = task?.request && view.onErasedRequest(valueIn(task.data));
+    return emitted ? { partition: intake.partitionOf(one.partition) ?? one.partition, emitted } : [];
+  });
+}
+
+/** If it is refused, as for a removed topic, that is logged, and the erase continues. */
+function commitOfWithdrawal({ partition, emitted }: Withdrawal): RecordsCommit {
+  const writer: RecordWriter = { countOf: () => 0, addRecords: (_, draft) => void draft.guards.add(partition) };
+  const what = "withdrawing an erased key's request";
+  return { type: 'records', what, partition, events: [], result: { events: [emitted] }, writer, isRetried: false };
 }
 
 /** Takes one round of the keys' events that are only in the store, so that they never start. */

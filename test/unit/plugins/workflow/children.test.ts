@@ -238,6 +238,8 @@ t('a paused job that still has to call onFailure holds its cancelled parent, unt
 });
 
 const REMOVALS: Readonly<Record<string, (run: WorkflowRun) => Promise<unknown>>> = {
+  'is erased': () => topology.erase(KEY),
+  'is erased in its own pipeline': () => topology.erase({ prefix: 'acme/' }, { pipelines: ['order'] }),
   'is deleted': () => topology.setState('order', KEY, { state: null }),
   'is ended by hand': (run) => topology.setState('order', KEY, { state: { ...run, status: 'done' } }),
   'has its step finished by hand': (run) =>
@@ -258,6 +260,50 @@ for (const [how, remove] of Object.entries(REMOVALS))
     assert.equal([(await runsOf(topology, shipping).counts()).cancelled, topology.deadLetters()], [2, []]);
   });
 
+t('an erased parent cancels its job, and an erase of the tenant leaves nothing of either', async () => {
+  await open(async ({ sleep, child }) => [await sleep('a', 5000), await child('label', label, { to: 'ada' })]);
+  await after(runsOf(topology, label).pause(), 5000);
+  const key = await childKey('label');
+  await after(topology.erase(KEY));
+  assert.is((await runsOf(topology, label).get(key))?.status, 'cancelled');
+  await after(start(), 5000);
+  await after(topology.erase({ prefix: 'acme/' }));
+  await after(runsOf(topology, label).resume());
+  assert.equal([effects, (await topology.erase({ prefix: 'acme/' }, { dryRun: true })).found?.count], [[], 0]);
+});
+
+t('a parent can be erased after the pipeline of its child is removed', async () => {
+  await open(charged, packed);
+  await restart([order]);
+  await topology.erase(KEY);
+  assert.is(await orders().get(KEY), undefined);
+  assert.match(log(), /erased key.* was refused: no pipeline has the topic shipping/);
+});
+
+for (const kind of ['workflow', 'job'])
+  for (const how of ['cancel', 'erase'])
+    t(`a ${kind} whose start becomes a dead letter after its parent's ${how} does not work at a redrive`, async () => {
+      const strict = unchecked<StandardSchema<unknown, unknown>>(fields({ street: text() }));
+      const ofWorker = (input?: typeof strict) =>
+        kind === 'job'
+          ? defineJob({ name: 'shipping', input, run: () => act('book') })
+          : defineWorkflow({ name: 'shipping', version: 1, input, run: (_, context) => undoable(context, 'book') });
+      await open(
+        ({ sleep, child }) => sleep('a', 5000).then(() => child('ship', shipping, {})),
+        undefined,
+        [],
+        [order, ofWorker(strict)],
+      );
+      await after(topology.pause('shipping'), 5000);
+      await after(how === 'cancel' ? orders().cancel(KEY) : topology.erase(KEY));
+      await after(Promise.resolve(topology.resume('shipping')));
+      assert.is((await orders().get(KEY))?.status, how === 'cancel' ? 'cancelled' : undefined);
+      await restart([order, ofWorker()]);
+      await after(topology.redrive('shipping'), HOUR);
+      assert.equal(effects, []);
+      assert.match(log(), /is not handled.*withdrawn/);
+    });
+
 for (const isHeldFirst of [true, false])
   t(
     `a cancel without undo ends a ${isHeldFirst ? 'held' : 'waiting'} parent whose child's pipeline is removed`,
@@ -277,6 +323,28 @@ for (const isHeldFirst of [true, false])
       assert.equal([effects, (await runsOf(topology, shipping).counts()).cancelled], [['charge', 'pack'], 1]);
     },
   );
+
+t('if you abort the request to a child, the child is cancelled before its parent continues', async () => {
+  await open(charged, packed);
+  await after(topology.setState('order', KEY, { tasks: { 'ship#child1': null } }), 2 * HOUR);
+  assert.equal([effects.slice(2), (await parent()).status], [['undo pack', 'undo charge'], 'failed']);
+});
+
+t('a child that you cancel undoes itself, so its parent does not undo it again', async () => {
+  await open(({ child }) => child('ship', shipping, undefined, { undo: () => act('recall') }), packed);
+  await after(runsOf(topology, shipping).cancel(await childKey()));
+  assert.equal([effects, (await parent()).status], [['pack', 'undo pack'], 'failed']);
+});
+
+for (const cancelled of ['parent', 'job'])
+  t(`a job that a cancel of the ${cancelled} interrupts may have had its effect, so its undo runs`, async () => {
+    const deaf: RunPlugin = defineJob({ name: 'label', run: () => slow('label') });
+    const undo = (result: unknown) => act(`undo ${result}`);
+    await open(({ child }) => child('label', deaf, undefined, { undo }), undefined, [], [order, deaf]);
+    const key = await childKey('label');
+    await after(cancelled === 'parent' ? orders().cancel(KEY) : runsOf(topology, deaf).cancel(key), 60_000);
+    assert.equal(effects, ['label', 'undo undefined']);
+  });
 
 t('an erased child counts as cancelled', async () => {
   await open(charged, packed);

@@ -49,6 +49,8 @@ export interface RecordsCommit extends CommitBase {
   readonly writer: RecordWriter;
   /** The key whose earlier commits it has to follow. */
   readonly key?: string;
+  /** The partition for the notes of its result's events. */
+  readonly partition?: number;
   /** What they are, for the log. */
   readonly what: string;
   /** Whether it is tried again after a refusal, unless its partition has moved. */

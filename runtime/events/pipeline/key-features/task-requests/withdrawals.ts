@@ -15,10 +15,12 @@ const ID_MAX = 128;
 
 export const WITHDRAWALS: CommitPart = {
   countOf: ({ result }) => result.events?.filter(({ event }) => event.withdraws !== undefined).length ?? 0,
-  addRecords({ events, result }, draft) {
-    for (const { event } of result.events ?? []) {
+  addRecords(commit, draft) {
+    for (const { event } of commit.result.events ?? []) {
       if (event.withdraws === undefined) continue;
-      const [{ partition }, expiresMs] = [addressOf(events), Math.ceil(draft.nowMs + KEEP_MS)];
+      const partition =
+        (commit.type === 'records' ? commit.partition : undefined) ?? addressOf(commit.events).partition;
+      const expiresMs = Math.ceil(draft.nowMs + KEEP_MS);
       draft.add({ type: 'note', partition, name: noteNameOf(event.withdraws), text: '', expiresMs });
     }
   },
@@ -27,10 +29,18 @@ export const WITHDRAWALS: CommitPart = {
 /** Returns undefined while the caller's store is loading. */
 export type IsWithdrawn = (delivery: Delivery) => boolean | undefined;
 
-/** @param onLoaded  called when it is worth asking again */
-export function withdrawalCheck(peers: Pick<RequestPeers, 'all'>, onLoaded: () => void): IsWithdrawn {
+/**
+ * A handler with tasks hears the cancel in time, and needs the request to make sense of it. But a redrive comes after that cancel.
+ * @param onLoaded  called when it is worth asking again
+ */
+export function withdrawalCheck(
+  peers: Pick<RequestPeers, 'all'>,
+  checked: 'all' | 'redriven',
+  onLoaded: () => void,
+): IsWithdrawn {
   const loading = new WeakSet<object>();
   return ({ event, replyId = '' }) => {
+    if (checked === 'redriven' && event.redriveof === undefined) return false;
     const name = event.withdrawid === undefined ? undefined : addressInId(replyId)?.caller;
     const caller = name === undefined ? undefined : peers.all().find(({ intake }) => intake.pipeline === name);
     if (caller === undefined) return false;

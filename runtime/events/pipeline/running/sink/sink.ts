@@ -282,8 +282,7 @@ export class Sink implements IntakeReader {
       timeline,
       tasks: this.tasks ?? undefined,
       lingering: this.lingering,
-      // A handler with tasks hears the cancel in time, and needs the request to make sense of it.
-      isWithdrawn: this.tasks === null ? withdrawalCheck(peers, onChange) : undefined,
+      isWithdrawn: withdrawalCheck(peers, this.tasks === null ? 'all' : 'redriven', onChange),
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
       seams,
       onChange,
@@ -628,6 +627,7 @@ export class Sink implements IntakeReader {
         runner,
         executor: this.#executor,
         commits: this.#committer,
+        view: this.#options.view,
         signal: this.#closing.signal,
         onDropped: (deliveries) => this.#onErased(deliveries),
         nextChange: () => {
