@@ -291,6 +291,7 @@ t('you follow a held run to its child, which says when it is tried again, and re
   const child = steps.getByRole('link', { name: /^return-7~pick up~/ });
   await assertAccessible(page);
   await look('parent', child, unread);
+  assert.not.match(String(await page.getByRole('main').textContent()), /#child/);
   await child.click();
   await page.getByText('Child of').getByRole('link', { name: 'return-7', exact: true }).waitFor();
   await steps.getByText(/Held; it is tried again in/).waitFor();
@@ -335,6 +336,8 @@ t('you give a version to the runs whose holds advise it, and to no other', async
   await open('runs?pipeline=returns&phase=held');
   await lists(['return-2', 'return-3', 'return-4']);
   await look('misfits', page.getByRole('button', { name: 'Retry with version 2' }).first());
+  await page.setViewportSize(SIZES.phone);
+  assert.ok(Number((await link('return-2').boundingBox())?.height) < 40, 'three buttons leave room for the key');
   courier.isDown = false;
   await click('Retry all that match with version 2');
   await page.getByText('This covers 2 held runs.').waitFor();

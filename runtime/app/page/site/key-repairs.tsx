@@ -51,7 +51,7 @@ export function Erase({ name, all }: { readonly name: string; readonly all: read
     >
       <p>
         This removes the state, timers, tasks, entries, events, dead letters and timeline of <b>{name}</b>. You cannot
-        undo it.
+        undo it. A run is not undone: its open children are cancelled without undo, and keep their data.
       </p>
       {all.length > 1 && (
         <fieldset>

@@ -39,12 +39,14 @@ export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Elemen
         {items?.map((task) => {
           const { id, name, status, attempt, failure, isAborted, request } = task;
           const [label, tone] = isAborted ? (['Aborting', 'warn'] as const) : STATUSES[status];
+          const isChild = areSteps && /#child\d+$/.test(name);
+          const shown = areSteps ? stepOf(name) : name;
           return (
             <li key={id}>
               <Icon name={request === undefined ? 'generator' : 'sessions'} />
               <div>
                 <p class="what">
-                  <b>{name}</b> <Badge tone={tone}>{label}</Badge>
+                  <b>{shown}</b> <Badge tone={tone}>{label}</Badge>
                 </p>
                 <small>
                   {progressOf(task)}
@@ -56,9 +58,10 @@ export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Elemen
               </div>
               {!isAborted && (status === 'running' || status === 'waiting') && (
                 <Repair label="Abort" kind="danger" act={abort(name)}>
-                  Task <b>{name}</b> ends as cancelled, and its result is discarded.
-                  {areSteps && ' Its step fails, which may fail the run and undo its steps.'}
-                  {request !== undefined && ' Its request may still be handled.'}
+                  {areSteps ? 'Step' : 'Task'} <b>{shown}</b> ends as cancelled, and its result is discarded.
+                  {areSteps && ' It fails, which may fail the run and undo its steps.'}
+                  {request !== undefined &&
+                    (isChild ? ' Its child is cancelled first.' : ' Its request may still be handled.')}
                 </Repair>
               )}
             </li>
@@ -68,6 +71,12 @@ export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Elemen
       {pager}
     </section>
   );
+}
+
+/** `ship#child1` is the task of the first child named `ship`. */
+function stepOf(task: string): string {
+  const [, name = task, undo, nth = '1'] = /^(.*)#(undo)?[a-z]*(\d+)$/s.exec(task) ?? [];
+  return `${undo ? 'the undo of ' : ''}${name}${nth === '1' ? '' : ` (${nth})`}`;
 }
 
 function progressOf({ status, atMs = 0, request, doubt }: KeyTask): string {

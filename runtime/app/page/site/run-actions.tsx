@@ -122,7 +122,7 @@ function CancelEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Ele
     <>
       <p>
         No further step starts, and you cannot retry a cancelled run. A step that is running may still finish. Children
-        are cancelled too.
+        are cancelled too, and undo their own steps.
       </p>
       <Undos runs={runs} title="These finished steps are undone:" />
     </>
