@@ -2,6 +2,7 @@
 
 import { relative } from 'node:path';
 import { parseArgs } from 'node:util';
+import { setFlagsFromString } from 'node:v8';
 import type { Story, Violation } from './contracts.ts';
 import { pairOf, play } from './play.ts';
 import { shrink } from './shrink.ts';
@@ -39,6 +40,9 @@ if (values.help || !isSiteKnown || [first, count, endMs, playsMax, ...(steps ?? 
   console.log(HELP);
   process.exit(values.help ? 0 : 2);
 }
+
+// Each simulated thread has its own classes, so optimized code is soon thrown away. Making it took a third of the time.
+setFlagsFromString('--no-opt');
 
 const seedsByCause = new Map<string, number[]>();
 const reached = new Set<string>();

@@ -1,0 +1,20 @@
+/** An app with its defaults: the event log in its data directory. Some seeds add a process that shares it, or more replicas. */
+
+import { Prng } from '../../simulation/prng.ts';
+import type { SiteKind } from '../contracts.ts';
+
+export const LOG_SITE: SiteKind = {
+  weight: 3,
+  async prepare({ computer, mix, note }) {
+    // The app draws its own settings from the same number.
+    const chance = new Prng(mix.settings).fork();
+    const host = computer('host');
+    // A small disk has smaller segments, and other thresholds.
+    host.disk.capacityBytes = chance.pick([2 ** 28, 2 ** 36]);
+    const hasGuest = chance.chance(0.25);
+    // In a backup, replicas block until all have arrived, which simulated threads cannot.
+    const replicas = chance.chance(0.2) && !mix.kinds.includes('backup') ? 3 : 1;
+    note(`the site has ${JSON.stringify({ capacityBytes: host.disk.capacityBytes, hasGuest, replicas })}`);
+    return { computers: hasGuest ? [host, host] : [host], config: replicas === 1 ? {} : { ensemble: { replicas } } };
+  },
+};
