@@ -1,17 +1,13 @@
-/** The configuration, which the program and its test share. */
+/** The handlers and their configuration, which the program and its test share. */
 
-import { defineConfig } from 'threadkeeper';
-import { orders } from './topics.ts';
+import order from './order.ts';
+import shipping from './shipping.ts';
+
+export const handlers = [order, shipping];
 
 export function orderConfig(options: { readonly graceMs: number }) {
-  const handler = { use: new URL('./order.ts', import.meta.url).href, options };
-  return defineConfig({
-    strict: true,
-    ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
+  return {
     propagator: { use: 'log', options: { keepHandledMs: 7 * 86_400_000 } },
-    pipelines: [
-      { name: 'orders', topic: orders.name, handler },
-      { name: 'shipping', topic: 'shipping', handler: new URL('./shipping.ts', import.meta.url).href },
-    ],
-  });
+    pipelines: [{ name: 'order', handler: { options } }],
+  };
 }

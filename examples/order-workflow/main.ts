@@ -1,22 +1,24 @@
 /** Each call is a new process, and the order continues where the last one left it: `npm start -- place|approve|cancel ORDER`. */
 
-import { start } from 'threadkeeper';
+import { defineApp } from 'threadkeeper';
 import { RequestError } from 'threadkeeper/plugin';
-import { orderConfig } from './config.ts';
-import { orders } from './topics.ts';
+import { runsOf } from 'threadkeeper/workflow';
+import { handlers, orderConfig } from './config.ts';
+import order from './order.ts';
 
-const [action = 'place', partitionkey = 'order-1'] = process.argv.slice(2);
-const runtime = await start({ config: orderConfig({ graceMs: 500 }) });
+const [action = 'place', key = 'order-1'] = process.argv.slice(2);
+const app = defineApp({ handlers, config: orderConfig({ graceMs: 500 }) });
+const orders = runsOf(app, order);
 
-if (action === 'approve') await runtime.publish(orders.name, { type: 'approved', partitionkey });
-if (action === 'cancel') await runtime.publish(orders.name, { type: 'cancelled', partitionkey });
+// A key has one run, so only the first of these starts does anything.
+await orders.start({ item: 'tea', cents: 500 }, { key });
+if (action === 'approve') await orders.send(key, 'approved');
+if (action === 'cancel') await orders.cancel(key);
 try {
-  // The first request starts the run. A repeat waits for the same result.
-  const placed = { type: 'placed', partitionkey, data: { item: 'tea', cents: 500 } };
-  const { tracking } = await runtime.request(orders, placed, { timeoutMs: action === 'place' ? 2000 : 60_000 });
-  console.log(`${partitionkey} is on its way as ${tracking}`);
+  const { tracking } = await orders.result(key, { timeoutMs: action === 'place' ? 2000 : 60_000 });
+  console.log(`${key} is on its way as ${tracking}`);
 } catch (error) {
   if (!(error instanceof RequestError)) throw error;
-  console.log(`${partitionkey}: ${error.reason === 'timeout' ? 'not finished yet' : error.message}`);
+  console.log(`${key}: ${error.reason === 'timeout' ? 'not finished yet' : error.message}`);
 }
-await runtime.close();
+await app.stop();

@@ -13,8 +13,6 @@ export default defineWorkflow({
   name: 'order',
   version: 1,
   topic: orders,
-  startOn: 'placed',
-  cancelOn: 'cancelled',
   options: z.object({ graceMs: z.number() }),
   async run({ data }, { key, options, step, sleep, waitFor, race, child }) {
     await step('reserve', () => warehouse.reserve(key, data), { undo: () => warehouse.release(key) });

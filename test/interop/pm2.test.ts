@@ -11,6 +11,8 @@ import { request } from 'node:http';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
+import { refuseIfInUse } from '../../runtime/ensemble/storage/directory-lock.ts';
+import { DirectoryInUseError } from '../../runtime/ensemble/storage/errors.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { IS_LONG_RUN } from '../support/long-run.ts';
@@ -32,7 +34,6 @@ let port: number;
 interface Instance {
   readonly pid: number;
   readonly port: number;
-  readonly role: string;
 }
 
 function pm2(...args: readonly string[]): Promise<unknown> {
@@ -58,12 +59,23 @@ function isAlive({ pid }: Instance): boolean {
   }
 }
 
+function ownerPid(): number | undefined {
+  try {
+    refuseIfInUse(join(project, 'data'), Date.now());
+    return undefined;
+  } catch (error) {
+    if (error instanceof DirectoryInUseError) return error.pid;
+    throw error;
+  }
+}
+
 /** Waits until there are two instances, one in each role. */
 async function instances(): Promise<Readonly<Record<'owner' | 'guest', Instance>>> {
   const find = () => {
     const files = readdirSync(project).filter((name) => name.endsWith('.instance'));
     const all = files.map((name): Instance => JSON.parse(readFileSync(join(project, name), 'utf8'))).filter(isAlive);
-    const [owner, guest] = ['owner', 'guest'].map((wanted) => all.find(({ role }) => role === wanted));
+    const pid = ownerPid();
+    const [owner, guest] = [all.find((one) => one.pid === pid), all.find((one) => one.pid !== pid)];
     assert.ok(all.length === 2 && owner !== undefined && guest !== undefined, JSON.stringify(all));
     return { owner, guest } as Record<'owner' | 'guest', Instance>;
   };
