@@ -8,7 +8,7 @@ import { SCHEDULE_MS } from '../app/runs.ts';
 import { acknowledged, type Line, possible, type RunViews, type Survey } from '../auditor/history.ts';
 import { Violation } from '../contracts.ts';
 import { consume } from './consumer.ts';
-import { all, awaitEnding, getRun, listRuns, readLines } from './reads.ts';
+import { all, awaitEnding, fieldsOf, getRun, listRuns, readLines } from './reads.ts';
 import type { Recorder } from './recorder.ts';
 
 /** A caller needs up to ten minutes to notice that its request has vanished. */
@@ -21,12 +21,8 @@ const HANDLERS = ['ledger', 'mirror'];
 const TOPIC_FILES = /\/events\/(?!@|tick|__)[^/]+\/.*\.log$/;
 
 export async function finish(recorder: Recorder): Promise<void> {
-  const { site, mix } = recorder.world;
-  // An older release holds the runs of a newer one, and lacks its jobs.
-  if (site.services.some(({ running }) => running?.host.release.version !== VERSION_MAX)) {
-    site.release = { ...site.release, version: VERSION_MAX };
-    for (const service of site.services) await service.restart('stop');
-  }
+  const { mix } = recorder.world;
+  await deployLatest(recorder);
   for (const pipeline of new Set(possible(recorder.history, 'pause').map((call) => String(call.pipeline))))
     await recorder.insist(0, { name: 'resume', pipeline, key: '', isPrefix: true, given: {} }, ({ app, nameOf }) =>
       app.resume(nameOf(pipeline)),
@@ -43,6 +39,14 @@ export async function finish(recorder: Recorder): Promise<void> {
   await consuming;
 }
 
+/** An older release holds the runs of a newer one, and lacks its jobs. */
+async function deployLatest({ world: { site }, history, versionMax }: Recorder): Promise<void> {
+  const version = possible(history, 'start', { pipeline: 'report' }).length > 0 ? VERSION_MAX : versionMax;
+  site.release = { ...site.release, version };
+  for (const service of site.services)
+    if (service.running?.host.release.version !== version) await service.restart('stop');
+}
+
 /** Without faults, every call has to resolve. */
 async function ask<Value>(recorder: Recorder, via: number, act: (shop: Shop) => Promise<Value>): Promise<Value> {
   const outcome = await recorder.reach(via, act);
@@ -54,7 +58,7 @@ async function ask<Value>(recorder: Recorder, via: number, act: (shop: Shop) => 
 }
 
 function restingPipelines({ world }: Recorder): string[] {
-  return pipelinesOf(world.mix).filter((pipeline) => pipeline !== 'tick');
+  return pipelinesOf(world.mix, world.site.release.version).filter((pipeline) => pipeline !== 'tick');
 }
 
 async function waitUntil({ world }: Recorder, ms: number, isOver: () => boolean | Promise<boolean>): Promise<void> {
@@ -154,7 +158,7 @@ async function readAll(recorder: Recorder): Promise<Omit<Survey, 'isRepaired' | 
   const mirror = pipelines.includes('mirror') ? await ask(recorder, 1, (shop) => listStates(shop, 'mirror')) : {};
   const letters = (await ask(recorder, 1, ({ app }) => app.deadLetters())).map(({ topic, event, cause }) => ({
     pipeline: topic,
-    id: Object(Object(event).data).id ?? JSON.stringify(event),
+    id: String(fieldsOf(fieldsOf(event).data).id ?? JSON.stringify(event)),
     cause: cause.message,
   }));
   const written = (await writtenSoFar(recorder)) - writtenBefore;

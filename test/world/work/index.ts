@@ -1,5 +1,6 @@
 /** The steps of a story that are public calls, and the auditor that judges them. */
 
+import { VERSION_MAX } from '../app/program.ts';
 import { audit } from '../auditor/audit.ts';
 import { type Auditor, type StepKinds, Violation, type World } from '../contracts.ts';
 import { finish } from './finish.ts';
@@ -17,6 +18,8 @@ class RecordingAuditor extends Recorder implements Auditor {
   }
 }
 
+/** It also picks the release that the story begins with. */
 export function createAuditor(world: Omit<World, 'auditor'>): Auditor {
+  world.site.release = { ...world.site.release, version: 1 + (world.mix.settings % VERSION_MAX) };
   return new RecordingAuditor(world);
 }

@@ -4,6 +4,10 @@ import type { WorkflowRun } from 'threadkeeper/workflow';
 import type { Shop } from '../app/program.ts';
 import type { Ending, Line, Result, Run } from '../auditor/history.ts';
 
+export function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+}
+
 export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const found: Item[] = [];
   for await (const item of items) found.push(item);
@@ -15,7 +19,14 @@ export async function readLines({ app, nameOf }: Shop, pipeline: string, key: st
 }
 
 function runOf(key: string, { event, phase, undoing, result, error }: WorkflowRun<Result>): Run {
-  return { key, id: Object(event?.data).id, phase: String(phase), isUndoing: undoing !== undefined, result, error };
+  return {
+    key,
+    id: String(fieldsOf(event?.data).id),
+    phase: String(phase),
+    isUndoing: undoing !== undefined,
+    result,
+    error,
+  };
 }
 
 export async function getRun(shop: Shop, pipeline: string, key: string): Promise<Run | undefined> {
@@ -31,9 +42,9 @@ export async function awaitEnding(shop: Shop, pipeline: string, key: string, tim
   try {
     return { type: 'done', result: await shop.runs(pipeline).result(key, { timeoutMs }) };
   } catch (error) {
-    const { reason, message } = Object(error);
-    if (['failed', 'cancelled', 'timeout'].includes(reason)) return { type: reason };
-    if (/has no run/.test(message)) return { type: 'no-run' };
+    const { reason, message } = fieldsOf(error);
+    if (reason === 'failed' || reason === 'cancelled' || reason === 'timeout') return { type: reason };
+    if (/has no run/.test(String(message))) return { type: 'no-run' };
     throw error;
   }
 }

@@ -4,6 +4,7 @@ import { Outside, type Perform } from '../app/outside.ts';
 import { defineShop, type Shop } from '../app/program.ts';
 import type { Call, Calls, History, Span, Survey, Target } from '../auditor/history.ts';
 import type { Host, News, Outcome, Running, World } from '../contracts.ts';
+import { fieldsOf } from './reads.ts';
 
 /** How long a command may still be on its way after its caller has given up. An event may wait for any time. */
 const IN_FLIGHT_MS = 60_000;
@@ -22,6 +23,8 @@ export class Recorder {
   readonly outside: Outside;
   readonly calls: Call[] = [];
   readonly surveys: Survey[] = [];
+  /** The highest that a process has had. */
+  versionMax = 1;
   readonly #performs = new WeakMap<Host, Perform>();
   readonly #troubles: (Span & { readonly kind: string })[] = [];
   readonly #backups = new Map<number, Span>();
@@ -66,6 +69,7 @@ export class Recorder {
   }
 
   program(host: Host): Shop {
+    this.versionMax = Math.max(this.versionMax, host.release.version);
     return defineShop(host, this.world.mix, this.performIn(host));
   }
 
@@ -155,6 +159,6 @@ export class Recorder {
 
 /** Whether the error says that the call has had no effect. */
 function isRefusal(error: unknown): boolean {
-  const { code, applied } = Object(error);
+  const { code, applied } = fieldsOf(error);
   return code === 'DISK_FULL' || applied === 'no';
 }
