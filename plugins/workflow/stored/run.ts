@@ -423,7 +423,12 @@ export class Run {
   startTask(step: StoredStep, setting: Omit<TaskSetting, 'data'>, child?: ChildAddress): void {
     const ref = this.#nextToken;
     (step.undo ?? step).task = ref;
-    this.#tasks.set(taskNameOf(step), { data: { step: idOf(step), ref, ...(child && { child }) }, ...setting });
+    const resumes = step.undo === undefined && step.checkpoint !== undefined && { resumes: true };
+    this.#tasks.set(taskNameOf(step), {
+      data: { step: idOf(step), ref, ...(child && { child }) },
+      ...setting,
+      ...resumes,
+    });
     this.#changedBytes += sizeOf(setting.request?.event.data);
     this.save(step);
   }

@@ -1,7 +1,7 @@
 /** A job or a step that goes on from its checkpoint in a new task: readers keep what it wrote before the checkpoint. */
 
 import { RetryLaterError, type StreamChunk, type StreamEnd } from '../../../../core/hooks/index.ts';
-import { defineJob, runsOf, type StepContext } from '../../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, runsOf, type StepContext } from '../../../../plugins/workflow/index.ts';
 import { testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
@@ -34,10 +34,13 @@ function writer(failure: Error) {
 const retry = { attempts: 1 };
 const job = (write: ReturnType<typeof writer>) =>
   defineJob({ name: 'greet', retry, run: (_, context) => write(context) });
+const workflow = (write: ReturnType<typeof writer>) =>
+  defineWorkflow({ name: 'greet', version: 1, retry, run: (_, { step }) => step('write', write) });
 
 const CASES = {
   'a job that has asked to wait': job(writer(new RetryLaterError('not yet', 1000, { usesAttempt: false }))),
   'a failed job that is retried': job(writer(new Error('down'))),
+  'a held step that is retried': workflow(writer(new Error('down'))),
 };
 
 for (const [name, definition] of Object.entries(CASES))
