@@ -11,7 +11,7 @@ export class InvariantViolation extends Error {
   readonly seen: Readonly<Record<string, unknown>>;
 
   constructor(claim: string, seen: Readonly<Record<string, unknown>>) {
-    super(`${claim} (seen: ${describeSeen(seen)})`);
+    super(claim + describeSeen(seen));
     this.name = 'InvariantViolation';
     this.seen = seen;
   }
@@ -37,7 +37,6 @@ export function unreachable(value: never): never {
 }
 
 function describeSeen(seen: Readonly<Record<string, unknown>>): string {
-  return Object.entries(seen)
-    .map(([name, value]) => `${name}=${String(value)}`)
-    .join(', ');
+  const values = Object.entries(seen).map(([name, value]) => `${name}=${String(value)}`);
+  return values.length === 0 ? '' : ` (seen: ${values.join(', ')})`;
 }

@@ -10,7 +10,17 @@ import type { StoreRecord } from '../../../../../../../core/events/state/record-
 import { UncommittedKeys } from '../../../../../../../core/events/state/uncommitted-keys.ts';
 import { InvariantViolation } from '../../../../../../../core/kit/assert.ts';
 import { Fifo } from '../../../../../../../core/kit/fifo.ts';
+import { loadConfig } from '../../../../../../../runtime/app/config/load.ts';
+import { EventLogTopics } from '../../../../../../../runtime/app/local-topics.ts';
+import { MapZnodes } from '../../../../../../../runtime/app/testing/map-znodes.ts';
+import { VirtualClock } from '../../../../../../../runtime/app/testing/virtual-clock.ts';
+import { startPipelines } from '../../../../../../../runtime/events/pipeline/pipelines.ts';
+import { SYSTEM_SEAMS } from '../../../../../../../runtime/events/shared/seams.ts';
+import { filesFromImage } from '../../../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import { VIOLATIONS_FILE_VARIABLE } from '../../../../../../../runtime/kit/test-checks.ts';
+import { depositPipelines } from '../../../../../../kills/deposits.ts';
+import { EventLogWorld } from '../../../../../../support/event-log-world.ts';
+import { eventually } from '../../../../../../support/eventually.ts';
 import { PathRig } from '../../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
 import { takeViolations } from '../../../../../../support/violations.ts';
@@ -163,6 +173,39 @@ t('a position that would pass an unsettled delivery is not given out', () => {
   plant(Fifo.prototype, { push() {} });
   tracker.deliver(0);
   assert.match(assert.throws(() => tracker.placeWith(), InvariantViolation).message, 'E15');
+});
+
+t('on the event log, a position that goes back halts the pipeline before its commit', async () => {
+  const znodes = new MapZnodes();
+  // The clock stands still, so the offsets stay in their notes.
+  const { log: eventLog } = new EventLogWorld({
+    files: filesFromImage({}),
+    directory: '/events',
+    znodes,
+    clock: new VirtualClock(),
+  });
+  const inline = { propagator: 'log', topics: { deposits: { partitions: 1 } }, pipelines: depositPipelines({}) };
+  const pipelines = await startPipelines({
+    ...(await loadConfig({ inline, env: {}, cwd: process.cwd() })),
+    znodes,
+    eventLog,
+    localTopics: new EventLogTopics({ eventLog: async () => eventLog, dataDir: null, storeDirs: [] }),
+    seams: { ...SYSTEM_SEAMS, log: { info() {}, warn() {} } },
+  });
+  const deposit = () => pipelines.publish('deposits', [{ type: 'deposit', partitionkey: 'k', data: 1 }]);
+  const status = () => pipelines.status().pipelines[0];
+  try {
+    await deposit();
+    await eventually(() => status()?.handled === 1);
+    plant(OffsetTracker.prototype, { placeWith: () => ({ offset: 0, ahead: [] }) });
+    await deposit();
+    await eventually(() => status()?.stall?.cause === 'internal-error');
+    assert.is(status()?.handled, 1);
+    assert.match(takeViolations().join(), 'E391: a position never goes back without a seek');
+  } finally {
+    await pipelines.close();
+    await eventLog.close();
+  }
 });
 
 t('a test file fails if a process that it has started reports a violation, although its tests pass', () => {
