@@ -113,7 +113,10 @@ export class MemoryBudget {
   /** Evicts what does not fit, except the item that was used last. */
   trim(): void {
     const left = Math.max(this.bytesMax - this.workBytes, this.#cachesBytesMax / 2);
-    const max = this.isUseHigh ? SHARE.cachesMin * this.limitBytes : Math.min(this.#cachesBytesMax, left);
+    const [tight, usual] = [SHARE.cachesMin * this.limitBytes, Math.min(this.#cachesBytesMax, left)];
+    // Measuring reads a file, and a workflow comes here at each step.
+    if (this.cachedBytes <= Math.min(tight, usual)) return;
+    const max = this.isUseHigh ? tight : usual;
     if (this.cachedBytes <= max) return;
     for (const oldest of this.#cached) {
       if (this.cachedBytes <= max || this.#cached.size === 1) return;

@@ -9,6 +9,7 @@ const MONTH_MS = 30 * 86_400_000;
 
 export default defineWorkflow({
   name: 'flow',
+  version: 1,
   startOn: 'command',
   async run({ data }, { step, waitFor, emit }) {
     const command = data as Command;

@@ -4,6 +4,7 @@ import { defineWorkflow } from 'threadkeeper/workflow';
 
 export default defineWorkflow({
   name: 'long-run',
+  version: 1,
   startOn: 'start',
   async run({ data }, { step }) {
     const { steps, bytes } = data as { steps: number; bytes: number };
