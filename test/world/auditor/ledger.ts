@@ -20,6 +20,7 @@ import {
 } from './history.ts';
 
 const pipeline = 'ledger';
+const MOMENT_MS = 2000;
 
 export interface Read extends Span {
   readonly key: string;
@@ -166,7 +167,10 @@ export const LEDGER_RULES: Rules = {
         if (post?.key !== drop.key || !isBefore(post, drop) || (drop.given.id ?? attempt.id) !== attempt.id) continue;
         const isBroughtBack = isLasting(post.given) || replaysOf(history, post, attempt).length > 0;
         // Another process learns of the cancel a moment later.
-        if (!isBroughtBack && attempt.began < history.onKafkaSince)
+        const isOnItsWay =
+          attempt.began > history.onKafkaSince &&
+          (attempt.began < drop.ended + MOMENT_MS || history.troubles.some((one) => mayBeBetween(drop, one, attempt)));
+        if (!isBroughtBack && !isOnItsWay)
           yield `${attempt.id} began ${timeOf(attempt)}, after its cancel ${timeOf(drop)}`;
       }
   },

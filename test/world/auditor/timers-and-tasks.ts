@@ -12,6 +12,7 @@ import {
   isBefore,
   isLasting,
   type Line,
+  mayBeBetween,
   mayBeErased,
   type Posting,
   type Rules,
@@ -90,8 +91,16 @@ export const TIMER_AND_TASK_RULES: Rules = {
   },
 
   *'a timer does not fire early'(history) {
-    for (const line of readsOf(history).flatMap(({ lines }) => lines))
-      if (line.type === 'timer' && line.earlyMs > history.jumpedMs) yield `${line.id} was ${line.earlyMs} ms early`;
+    for (const line of readsOf(history).flatMap(({ lines }) => lines)) {
+      if (line.type !== 'timer' || line.earlyMs === 0) continue;
+      // The clock may have been set back between the time that it came due and its call.
+      const [post, call] = [
+        postsOf(history).get(line.id),
+        history.attempts.findLast(({ id, part }) => id === line.id && part === 'timer'),
+      ];
+      const isExcused = post && call && history.troubles.some((one) => mayBeBetween(post, one, call));
+      if (!isExcused || line.earlyMs > history.jumpedMs) yield `${line.id} was ${line.earlyMs} ms early`;
+    }
   },
 
   *'an event that was stored before a timer came due goes first'(history) {

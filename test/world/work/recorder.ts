@@ -9,7 +9,9 @@ import { fieldsOf } from './reads.ts';
 /** How long a command may still be on its way after its caller has given up. An event may wait for any time. */
 const IN_FLIGHT_MS = 60_000;
 const EVENTS: readonly (keyof Calls)[] = ['post', 'start', 'approve', 'cancel', 'retry', 'erase'];
-const TRIES = { count: 30, everyMs: 2000 };
+/** The next process finishes an erase, and handles a stored retry. */
+const OUTLIVE_A_CRASH: readonly (keyof Calls)[] = ['erase', 'retry'];
+const TRY_EVERY_MS = 1000;
 
 export interface Request<Name extends keyof Calls> extends Target {
   readonly name: Name;
@@ -40,7 +42,7 @@ export class Recorder {
       () => this.stamp(),
       (text) => world.note(text),
     );
-    if (world.mix.site !== 'log') this.#since.onKafkaSince = 0;
+    if (world.mix.site === 'kafka') this.#since.onKafkaSince = 0;
   }
 
   get history(): History {
@@ -56,6 +58,11 @@ export class Recorder {
       hasSchedule: kinds.includes('schedule'),
       hasConsumer: kinds.includes('consume'),
     };
+  }
+
+  /** Whether nothing is left to take a call further once its process has ended. */
+  get #isAlone(): boolean {
+    return this.world.site.services.length === 1 && this.#since.onKafkaSince === Infinity;
   }
 
   /** The world's time, but never twice the same. */
@@ -136,23 +143,25 @@ export class Recorder {
       Object.assign(call, { outcome: 'acknowledged', ended: now, value });
     } else if (outcome === undefined || (outcome.type === 'threw' && isRefusal(outcome.error) && name !== 'erase'))
       Object.assign(call, { outcome: 'refused', ended: now });
+    else if (outcome.type === 'unknown' && this.#isAlone && !OUTLIVE_A_CRASH.includes(name))
+      Object.assign(call, { ended: now });
     else if (!EVENTS.includes(name)) Object.assign(call, { ended: now + IN_FLIGHT_MS });
     const detail = outcome?.type === 'threw' ? String(outcome.error) : (JSON.stringify(call.value) ?? '');
     this.world.note(`${call.outcome}: ${text} ${'id' in given ? given.id : ''} ${detail}`);
     return call;
   }
 
-  /** Repeats a call until it resolves, as an operator would. Its earlier tries are then over too. */
+  /** Repeats a call until it resolves, as an operator would, or the step never ends. Its earlier tries are then over too. */
   async insist<Name extends keyof Calls>(via: number, request: Request<Name>, act: Act<Calls[Name][1]>): Promise<void> {
     const tries: Call<Name>[] = [];
-    while (tries.length < TRIES.count) {
+    for (;;) {
       const call = await this.call(via + tries.length, request, act);
       if (call.outcome === 'acknowledged') {
         for (const one of tries) Object.assign(one, { ended: Math.min(one.ended, call.ended) });
         return;
       }
       tries.push(call);
-      await this.world.clock.sleep(TRIES.everyMs);
+      await this.world.clock.sleep(TRY_EVERY_MS * tries.length);
     }
   }
 }
