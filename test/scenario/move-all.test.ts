@@ -1,6 +1,8 @@
 /** `events move` keeps each topic in one place, through restarts, failures and changes of mind. A second ensemble of ours is Kafka. */
 
+import { once } from 'node:events';
 import { rmSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Kafka } from 'kafkajs';
 import { firstValueFrom } from 'rxjs';
@@ -607,6 +609,40 @@ t('a move back accepts what an erase on Kafka took from the old copy, and does n
   const consumer = await app.consumer('orders', { group: 'audit' });
   assert.is((await firstValueFrom(consumer.deliveries$)).offset, 3);
   await consumer.close();
+});
+
+t('events that were erased after an earlier copy do not run on the new side', async () => {
+  // Without any retention, the second move would refuse the copy.
+  const propagator = { use: 'log', options: { partitions: 1, retentionMs: 86_400_000 } };
+  flow = { ...flow, topics: { orders: { propagator } } };
+  await restart('log');
+  await count('bob', 1);
+  await app.pipelines.pause('counter');
+  await app.publish('orders', [event('bob'), event('ada'), event('bob'), event('ada')]);
+  await moveAll('kafka');
+  await events('move', '--abort');
+  await app.erase('ada');
+  await moveAll('kafka');
+  flow = { ...flow, topics: {} };
+  await restart('kafka');
+  await app.pipelines.resume('counter');
+  await count('bob', 4);
+  assert.equal(calls, ['bob', 'bob', 'bob', 'bob']);
+});
+
+t('an erase is refused from the start of a move, because the copy would keep its keys', async () => {
+  await restart('log');
+  await count('ada', 1);
+  const [port = 0] = await findFreePorts(1);
+  const silent = createServer().listen(port, '127.0.0.1');
+  const moving = events('move', '--all', '--to', `kafka://127.0.0.1:${port}`);
+  const [socket] = await once(silent, 'connection');
+  const refusal = await app.erase('ada').catch(String);
+  silent.close();
+  socket.destroy();
+  assert.not.match(await moving, /^0 /);
+  assert.match(String(refusal), /events move is copying topics/);
+  await app.erase('ada');
 });
 
 t('a cancel after a move covers a long backlog that was read before it', async () => {

@@ -86,7 +86,7 @@ export async function* moveOne(
   const name = address.topic ?? topic;
   // A copy from Kafka under another name is a topic of its own. One to Kafka must not open a topic that is closed.
   const isNoted = direction === 'to' ? !(known && isLogStale(known)) : known !== undefined || name === topic;
-  for await (const piece of moveByAddress(request, context)) {
+  for await (const piece of withoutErases(pipelines, moveByAddress(request, context))) {
     if (piece.type === 'report' && isNoted) {
       const move: TopicMove = { to: 'kafka', step: 'copied', address: shown(address), name };
       await places.change(pipelines, (moves) =>
@@ -101,11 +101,20 @@ export async function* moveAll(request: AllRequest, context: CommandContext): As
   const end = context.places.begin();
   const move = new MoveOfAll(request, context);
   try {
-    yield* move.run();
+    yield* withoutErases(context.pipelines, move.run());
   } catch (error) {
     throw withCause(error, parseKafkaAddress(request.address));
   } finally {
     await move.close().finally(end);
+  }
+}
+
+async function* withoutErases<Piece>(pipelines: Pipelines, copy: AsyncGenerator<Piece>): AsyncGenerator<Piece> {
+  const end = await pipelines.beginCopy();
+  try {
+    yield* copy;
+  } finally {
+    end();
   }
 }
 

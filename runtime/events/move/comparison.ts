@@ -44,6 +44,8 @@ export class Comparison {
   readonly #samples: Offsets[] = [];
   /** The source offset of the last record that both sides have. */
   #last = -1;
+  /** Ranges of the copy that the source has lost since an earlier move, as by an erase. No group may get them. */
+  readonly #gone: [first: number, next: number][] = [];
 
   constructor(sides: ComparedSides, partition: number) {
     this.#sides = sides;
@@ -58,12 +60,14 @@ export class Comparison {
   async *compare(end: Offsets): AsyncGenerator<void> {
     const [source, copy] = this.#cursors(this.events === 0 ? await this.#commonStart(end) : this.#end, end);
     for (let record = await source.head(); record !== null; record = await source.next()) {
+      const head = await copy.head();
       const found = await this.#find(record, copy, this.events === 0);
       if (typeof found === 'string') {
         if (found === 'erased') this.erasedThere += 1;
         else this.deletedThere += 1;
         continue;
       }
+      this.#noteGone(head, found.offset);
       if (this.events % SAMPLE_EVERY === 0) this.#samples.push({ source: record.offset, copy: found.offset });
       this.#hash.update(recordBytes(record));
       this.#last = record.offset;
@@ -72,6 +76,7 @@ export class Comparison {
       this.#sides.signal.throwIfAborted();
       yield;
     }
+    this.#noteGone(await copy.head(), end.copy);
     for (let rest = await copy.head(); rest !== null; rest = await copy.next()) {
       if (this.#mayLack(rest, this.events === 0)) continue;
       const what = `partition ${this.#partition}, from offset ${rest.offset} on`;
@@ -80,6 +85,12 @@ export class Comparison {
       );
     }
     this.#end = end;
+  }
+
+  /** Compaction leaves too many gaps to keep. A move of all topics replaces such a copy. */
+  #noteGone(first: RecordAtOffset | null, next: number): void {
+    if (first !== null && first.offset < next && this.#sides.source.settings.cleanup === 'delete')
+      this.#gone.push([first.offset, next]);
   }
 
   /**
@@ -105,7 +116,7 @@ export class Comparison {
     const at = (wanted: number): number => found.get(wanted) ?? this.#end.copy;
     const ranges = ahead.map(([first, next]) => [at(first), at(next)] as const).filter(([first, next]) => first < next);
     // Ranges may touch each other now.
-    return combinePlaces({ offset: at(offset), ahead: ranges }, { offset: 0, ahead: [] });
+    return combinePlaces({ offset: at(offset), ahead: ranges }, { offset: 0, ahead: this.#gone });
   }
 
   /** For each offset, where the copy has the first record at or after it. Absent: it has none. */

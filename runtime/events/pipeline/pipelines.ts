@@ -445,6 +445,11 @@ export class Pipelines {
   }
 
   /** @internal */
+  beginCopy(): Promise<() => void> {
+    return this.#running.lock.beginCopy();
+  }
+
+  /** @internal */
   hold(reason: string, options: HoldOptions): Promise<void> {
     return this.#maintenance.hold(reason, options);
   }

@@ -3,6 +3,7 @@
  *
  *     run       one holder at a time, in the order of the calls. A second reload is refused instead of queued
  *     redrive   one for each pipeline, beside any holder but an erase: it could bring back a dead letter that it has already read
+ *     copy      the whole of a move's command, beside any holder but an erase: the copy would keep what that removes
  *     heldFor   lasts for a whole move, across calls, and refuses everything that would write
  */
 
@@ -23,6 +24,7 @@ export class PipelineLock {
   /** The first holds the lock, and the others wait. */
   readonly #claims: { readonly holder: Holder; readonly released: Promise<void> }[] = [];
   readonly #redrives = new Set<string>();
+  #copies = 0;
   readonly #log: (text: string) => void;
 
   constructor(log: (text: string) => void) {
@@ -43,6 +45,8 @@ export class PipelineLock {
         const [busy] = this.#redrives;
         if (holder === 'an erase' && busy !== undefined)
           throw new Error(`pipeline ${busy} has a redrive in progress: wait until it finishes`);
+        if (holder === 'an erase' && this.#copies > 0)
+          throw new Error('events move is copying topics: wait until it finishes');
         return await task();
       } finally {
         this.#claims.shift();
@@ -58,6 +62,15 @@ export class PipelineLock {
       throw new Error(`pipeline ${pipeline} already has a redrive in progress: wait until it finishes`);
     this.#redrives.add(pipeline);
     return await task().finally(() => this.#redrives.delete(pipeline));
+  }
+
+  /** Waits for a running erase. @returns a function that allows erases again */
+  async beginCopy(): Promise<() => void> {
+    this.#copies += 1;
+    await this.untilReleased('an erase');
+    return () => {
+      this.#copies -= 1;
+    };
   }
 
   checkNotHeld(): void {
