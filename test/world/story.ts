@@ -4,6 +4,7 @@
  */
 
 import { Prng } from '../simulation/prng.ts';
+import { pipelinesOf } from './app/program.ts';
 import type { Mix, Step, StepKind, Story } from './contracts.ts';
 import { SITES, STEP_KINDS } from './tables.ts';
 
@@ -29,7 +30,10 @@ export function storyOf(seed: number): Story {
     const kept = all.length === 0 ? null : chance.pick(all);
     return all.filter((name) => chance.chance(share) || name === kept);
   };
-  const kinds = { work: some('work'), operation: some('operation'), fault: some('fault') };
+  let work = some('work');
+  // Reads alone would need no pipeline.
+  while (pipelinesOf({ site, kinds: work, settings: 0 }).length === 0) work = some('work');
+  const kinds = { work, operation: some('operation'), fault: some('fault') };
   const mix: Mix = { site, kinds: Object.values(kinds).flat(), settings: chance.next() };
   const shares = { work: 1, operation: chance.pick([0.05, 0.15, 0.3]), fault: chance.pick([0, 0.03, 0.06, 0.12]) };
   const types = (['work', 'operation', 'fault'] as const).filter((type) => kinds[type].length > 0);

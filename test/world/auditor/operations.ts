@@ -147,7 +147,9 @@ export const OPERATION_RULES: Rules = {
     for (const again of consumedIn(history)) {
       const last = consumedIn(history).findLast((one) => one.id === again.id && isBefore(one, again));
       const isRepeatedRequest = possible(history, 'post').filter(({ given }) => given.id === again.id).length > 1;
-      if (last?.how !== 'returned' || isRepeatedRequest) continue;
+      // A move does not carry over what a consumer finishes after the last copy.
+      const mayHaveMoved = history.onKafkaSince > 0 && history.onKafkaSince < again.began;
+      if (last?.how !== 'returned' || isRepeatedRequest || mayHaveMoved) continue;
       const post = postsOf(history).get(again.id) ?? last;
       if (!history.troubles.some((trouble) => mayBeBetween(post, trouble, again)))
         yield `${again.id} was finished ${timeOf(last)}, and came again ${timeOf(again)}`;
