@@ -223,4 +223,24 @@ t('after a restart the file wins over what was applied last, and is recorded as 
   assert.is((await historyOf(third)).length, 3);
 });
 
+t("before an app's first start, lint says why it rejects what an app may accept", async () => {
+  const cwd = join(directory.path, 'new-app');
+  mkdirSync(cwd);
+  const lint = async (value: unknown) => {
+    write(value, join(cwd, '.threadkeeperrc.json'));
+    const { exitCode, stdout } = await typeCommand(['config', 'lint'], { cwd });
+    return { exitCode, hint: /no app has started here.*/.exec(stdout)?.[0] ?? '' };
+  };
+  const topics = { receipts: { retentionMs: 5000 } };
+  const retained = await lint({ topics });
+  assert.is(retained.exitCode, 2);
+  assert.match(retained.hint, '"propagator": "log"');
+  assert.equal(await lint({ topics, propagator: 'log' }), { exitCode: 0, hint: '' });
+
+  const ownGenerator = { pipelines: [{ name: 'orders', topic: 'orders', generator: 'orders' }] };
+  assert.match((await lint(ownGenerator)).hint, 'defineApp({ plugins })');
+  assert.match((await lint({ plugins: [['watchdog', { lettersMax: 1 }]] })).hint, 'defineApp({ plugins })');
+  assert.equal(await lint({ topics: { receipts: { retention: 5000 } } }), { exitCode: 2, hint: '' });
+});
+
 t.run();

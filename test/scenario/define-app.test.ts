@@ -373,6 +373,19 @@ t('with config, it keeps its directory and warns that THREADKEEPER_DATA_DIR name
   assert.ok(existsSync(join(cwd, 'volume')));
 });
 
+t('with config, it warns that the rc file is not read, and only if there is one', async () => {
+  const warningsWith = async (options: AppOptions): Promise<readonly string[]> => {
+    const app = define(options);
+    await app.start().finally(() => app.stop());
+    return lines.splice(0).filter((line) => line.includes('is ignored'));
+  };
+  const config = { ensemble: { inMemory: true } };
+  assert.equal(await warningsWith({ config }), []);
+  writeRc(config);
+  assert.equal(await warningsWith({}), []);
+  assert.match((await warningsWith({ config })).join(), /^\.threadkeeperrc\.json is ignored because you pass config/);
+});
+
 t('start and joinRuntime warn of an ignored THREADKEEPER_DATA_DIR too, once', async () => {
   const config = { ensemble: { replicas: 1, clientPort: 0 } };
   for (const open of [start, joinRuntime])

@@ -67,6 +67,11 @@ export async function findConfigFile(directory: string): Promise<ConfigFile | nu
   return found === null ? null : { path: found.filepath, content: found.config ?? {} };
 }
 
+/** The file that a search would read, other than package.json. It is not read here, because importing a module runs its code. */
+export function rcFileIn(directory: string): string | undefined {
+  return SEARCH_PLACES.slice(1).find((place) => existsSync(join(directory, place)));
+}
+
 /** A warning for each file that looks like our configuration, and that the search did not choose. @param used  what it has found */
 export async function ignoredConfigFiles(directory: string, used: string | null): Promise<readonly string[]> {
   const likely = [directory, join(directory, '.config')].flatMap((folder) =>

@@ -21,6 +21,7 @@ import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
+import { rcFileIn } from '../config/find.ts';
 import { kindOfFile } from '../config/kind-of-file.ts';
 import { inspectConfig } from '../config/load.ts';
 import { JoinFolder } from '../join/join-folder.ts';
@@ -199,6 +200,7 @@ class SharedApp implements AppHost {
     try {
       const inForce = await loadApp(definition, this.#place);
       if (this.#place.testDir === null) warnOfIgnoredDataDir(definition.options, inForce.loaded);
+      warnOfIgnoredRcFile(definition, log);
       const succession = new Succession(inForce, null, connectTimeoutMs);
       const place = { joinedAt: succession.dataDir, thread: threadId };
       setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
@@ -355,6 +357,14 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
   const app = { ...start, definition, handlers, plugins };
   return app;
+}
+
+/** Someone who expects `config` to be merged with the rc file would otherwise wait for pipelines that never run. */
+function warnOfIgnoredRcFile({ options: { config, cwd = process.cwd() } }: Definition, log: Log): void {
+  const file = config === undefined ? undefined : rcFileIn(cwd);
+  if (file === undefined) return;
+  const fix = 'To use the file, move those settings into it, and leave config out. Otherwise, rename the file';
+  log('warn', `${file} is ignored because you pass config to defineApp. ${fix}`);
 }
 
 /** A full disk must not fail the start. A process without pipelines leaves its worker's list alone. */

@@ -16,10 +16,19 @@ import { clientOptionsOf } from '../../config/client-options.ts';
 import { kindOfFile } from '../../config/kind-of-file.ts';
 import { inspectConfig, type LoadedConfig, usablePart } from '../../config/load.ts';
 import { withPlaceholders } from '../../config/variables.ts';
-import { commandOptions } from '../../define-app/app-config.ts';
+import { adjustFor, type CommandOptions, commandOptions } from '../../define-app/app-config.ts';
 import { ExitCode } from '../exit-code.ts';
 import { namedProcess, type ProcessFlags } from '../stopped-process.ts';
 import { compareConfig } from './compare.ts';
+
+/** A plugin's name, as opposed to a path or a URL. */
+const PLUGIN_NAME = /^[\w-]+$/;
+const APP_HINTS = {
+  defaults:
+    'no app has started here, so the file was checked with the defaults of threadkeeper start. If it is for defineApp, whose topics are durable by default, add "propagator": "log", or start the app once',
+  plugins:
+    'no app has started here, so the plugins of defineApp({ plugins }) are unknown. If the file names one of them, start the app once, or name the file of that plugin instead',
+};
 
 interface LintFlags extends ProcessFlags {
   readonly json: boolean;
@@ -48,14 +57,15 @@ async function lint(
   flags: ProcessFlags,
 ): Promise<{ readonly file: string | null; readonly findings: readonly Finding[] }> {
   let inspected: Awaited<ReturnType<typeof inspectConfig>>;
-  let assumed: readonly string[];
+  let options: CommandOptions;
   try {
-    const options = await commandOptions(files);
-    [inspected, assumed] = [await inspectConfig(options), options.assumed];
+    options = await commandOptions(files);
+    inspected = await inspectConfig(options);
   } catch (error) {
     return { file: files[0] ?? null, findings: findingsOf(error) };
   }
   const { loaded, problems } = inspected;
+  const { assumed } = options;
   const { config, file, directory, warnings } = await usablePart(loaded);
   const origin = file ?? 'default';
   const fileWarnings = warnings.map((message): Finding => {
@@ -80,7 +90,32 @@ async function lint(
   const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
   const stored =
     assumed.length > 0 ? [assumedFinding(origin, assumed)] : isComparable ? await storedFindings(loaded, flags) : [];
-  return { file, findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings] };
+  const hints = (await appHints(options, inspected, linted)).map((message): Finding => {
+    return { level: 'warning', code: 'unknown-app', origin, key: null, message };
+  });
+  return { file, findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings, ...hints] };
+}
+
+/**
+ * Until an app has started here, nothing shows whether the file is an app's. So what `threadkeeper start` would refuse stays an error.
+ * If an app might accept it, these hints say so.
+ */
+async function appHints(
+  options: CommandOptions,
+  { loaded, problems }: Awaited<ReturnType<typeof inspectConfig>>,
+  findings: readonly Finding[],
+): Promise<readonly string[]> {
+  if (options.adjust !== undefined && options.assumed.length === 0) return [];
+  const hints: string[] = [];
+  if (options.adjust === undefined && problems.length > 0) {
+    const asApp = await inspectConfig({ ...options, adjust: adjustFor({ handlers: [], plugins: [] }, loaded) });
+    if (asApp.problems.length < problems.length) hints.push(APP_HINTS.defaults);
+  }
+  const errors = findings.filter(({ level }) => level === 'error');
+  const hasUnknownStep = errors.some(({ key }) => key?.endsWith('.use'));
+  const listsName = loaded.config.plugins.some(({ use }) => PLUGIN_NAME.test(use));
+  if (hasUnknownStep || (listsName && errors.some(({ code }) => code === 'plugin'))) hints.push(APP_HINTS.plugins);
+  return hints;
 }
 
 function assumedFinding(origin: string, names: readonly string[]): Finding {
