@@ -46,6 +46,7 @@ testPage(
   'its script, server, worker and web process count visits in one data directory',
   async (cwd) => {
     assert.is(await outputOf({ cwd, main: 'script.mjs' }), '1\n');
+    assert.is(await outputOf({ cwd, main: 'status.mjs' }), 'visits running\n0\n');
     await whileRunning({ cwd, main: 'server.mjs', env: { PORT: '0' } }, async (prints, server) => {
       assert.is(await (await fetch(await prints(/^http:.*(?=\n)/))).text(), 'visit 2');
       assert.is(await server.signal('SIGTERM'), 0, server.stderr);
@@ -70,6 +71,9 @@ testPage('docs/configuration.md', 'a variable and an import move the data, and a
   }
   assert.is((await typeCommand(['config', 'lint'], { cwd })).exitCode, 0);
   assert.match((await typeCommand(['config', 'print', '--origins'], { cwd })).stdout, /shop-data.*\.threadkeeperrc/);
+
+  const inPounds = { CURRENCY: 'GBP', THREADKEEPER_CONFIG: 'currency.mjs' };
+  assert.is(await outputOf({ cwd, env: inPounds, main: 'main.mjs' }), '5 GBP\n');
 
   const env = { SHOP_HOST: 'shop.example', HOOK_TOKEN: 'hidden-token' };
   const printed = await outputOf({ cwd, env }, ['config', 'print', 'forward.json']);
