@@ -74,7 +74,10 @@ export interface FullHost extends PluginHost {
   readonly hooks: FullHooks;
 }
 
-/** Inside `apply`, `Side` is any string, so this is a `FullHost`. A caller gets the default, and may pass a `PluginHost`. */
+/**
+ * Gives the parameter of `apply` two types. For the plugin's author, `Side` is any string, so the host is a `FullHost`. For code that
+ * calls `apply`, `Side` has its default, so a test may pass a smaller `PluginHost`.
+ */
 type HostFor<Side extends string> = (Record<string, FullHost> & { caller: FullHost | PluginHost })[Side];
 
 /**

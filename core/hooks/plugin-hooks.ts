@@ -131,8 +131,9 @@ interface NamedStepTaps<Step> {
 /** The hooks that a plugin gets: `PluginHooks`, each as a `NamedTap`, and `problem`. */
 export interface FullHooks extends NamedTaps {
   /**
-   * Called when a key gets the label `problem`, or another cause in it: a job has failed, or a run is held. It is called after the
-   * commit, in the process that has the key, so a crash in between loses the call. Sync, in load order, read-only. Errors are reported.
+   * Called when a job has failed or a run is held: that is, when a key gets the label `problem`, or that label's value changes. It is
+   * called after the commit, in the process that has the key, so a crash in between loses the call. Sync, in load order, read-only.
+   * Errors are reported.
    */
   readonly problem: NamedTap<[KeyProblem], void>;
 }
@@ -377,7 +378,11 @@ export class HookTable {
     });
   }
 
-  /** Reports it if a result that nobody awaits is a promise that rejects: that would end the process. @returns whether it is one */
+  /**
+   * Nobody awaits a sync hook's result. If the result is a promise that rejects, Node.js would end the process, so this reports the
+   * error instead.
+   * @returns whether the result is a promise
+   */
   watchResult(plugin: string, hook: string, result: unknown): boolean {
     if (typeof propertiesOf(result).then !== 'function') return false;
     Promise.resolve(result).catch((cause: unknown) => this.#report(new PluginError(plugin, hook, cause)));

@@ -135,7 +135,10 @@ export interface StepContext {
    * Absent if no other process can run the generator.
    */
   readonly standbySince?: number;
-  /** @internal For a generator that starts runs: the options of the others of its kind that start them on its topic. */
+  /**
+   * @internal Set for a generator that starts runs. It has the options of the other generators of the same kind that start runs on the
+   * same topic.
+   */
   readonly siblings?: readonly unknown[];
   /**
    * For generators: the best batch size when many events are due. This many events fit into one transaction with their

@@ -20,7 +20,10 @@ export interface TaskSetting<Data = unknown> {
    * and its outcome share one commit. The task must not rely on that result being durable. Default false.
    */
   readonly eager?: boolean | undefined;
-  /** @internal The task goes on from the checkpoint of the last one of its name, so readers keep that one's chunks up to there. */
+  /**
+   * @internal The task continues from the checkpoint of the previous task with this name. So readers keep that task's chunks, up to
+   * the checkpoint.
+   */
   readonly resumes?: boolean | undefined;
   /** Sends a request instead of calling `runTask`. The reply is the task's result. */
   readonly request?: TaskRequest | undefined;

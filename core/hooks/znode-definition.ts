@@ -54,7 +54,7 @@ export interface InvalidZnode {
 export interface ZnodeSource {
   /** Reflects every write that was committed before the call. */
   read(path: string): Promise<WatchedZnode>;
-  /** Has it logged, and shown in `status` while the znode has this version. */
+  /** Logs the invalid value, and shows it in `status` for as long as the znode has this version. */
   report(invalid: InvalidZnode & { readonly version: number }): Promise<void>;
 }
 

@@ -13,7 +13,8 @@ export const CANCEL_ACTIONS = { cancel, abort, cancelFailure };
 export const OUTCOME_ACTIONS = { end, queue, endCancel, endFailure, countAttempts };
 
 export function queue(turn: Turn, job: Job): void {
-  // As before any other attempt that starts over, readers drop what the last one has written.
+  // Without a checkpoint, the job starts over. So its stream's readers must drop what the last attempt wrote, as they do before any
+  // retry.
   if (job.phase === 'postponed' && job.checkpoint === undefined) turn.clearsStream = true;
   job.phase = 'queued';
   job.dueAtMs = undefined;
@@ -67,7 +68,7 @@ function cancelFailure(_: Turn, job: Job, why: string): void {
 export function retry(turn: Turn, job: Job): void {
   const action = rowOf(job.phase).retry;
   if (action === null) return;
-  // Its parent has had the failure, so nobody would own the work.
+  // The job's parent has already received its failure and moved on. If the job ran again, nobody would own that work.
   if (isOwned(job.start.event) && action !== 'release' && !job.run?.isExhausted) return;
   turn.hasActed = true;
   turn.voidsRetry = true;
@@ -81,7 +82,7 @@ export function retry(turn: Turn, job: Job): void {
 function end(turn: Turn, job: Job, input: OutcomeInput): void {
   const { result, error, checkpoint } = input.outcome;
   queue(turn, job);
-  // A start has replaced its data while it began in another process, so it runs again.
+  // A start replaced the job's data just as the job began in another process. This result is for the old data, so the job runs again.
   if (error === undefined && result?.runId !== job.start.id) return;
   if (checkpoint !== undefined) job.checkpoint = { value: checkpoint };
   if (error?.code === SKIPPED) countAttempts(turn, job, input);
@@ -132,7 +133,7 @@ function endFailure(turn: Turn, job: Job, { outcome }: OutcomeInput): void {
   job.onFailure = ended(turn, job.onFailure, outcome);
 }
 
-/** The task has ended without a verdict, so its last attempt does not count. */
+/** Counts the attempts of a task that ended without succeeding or failing. Its last attempt does not count. */
 function countAttempts(_: Turn, job: Job, { outcome: { attempt, error } }: OutcomeInput): void {
   if (job.run === undefined) return;
   job.run = {

@@ -73,7 +73,7 @@ function onCancel(turn: Turn, job: Job, cancel: CancelInput): void {
 }
 
 function onOutcome(turn: Turn, job: Job, input: OutcomeInput): void {
-  // The task of a job that was replaced, or has given it up.
+  // Ignore the outcome of an old task: its job was replaced, or no longer waits for this task.
   if (job.task === undefined || job.task !== input.outcome.data?.ref) return;
   const action = rowOf(job.phase).outcome;
   job.task = undefined;

@@ -36,7 +36,7 @@ import type { Turn } from './turn.ts';
 
 /** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
 const ABORT_WAIT_MS = 5000;
-/** A change is of use only until its commit, so the latest ones are enough. */
+/** How many entries `#changes` keeps. An entry is needed only until its commit, so the latest ones are enough. */
 const CHANGES_MAX = 1000;
 const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null, expire: null } };
 
@@ -50,8 +50,8 @@ export class JobHandler {
   readonly #inform: WarnOfKey;
   readonly #createdMs: number;
   /**
-   * By task: its key's latest record, if that has changed since the task was queued. A task gets the committed one, so it could
-   * otherwise begin with data that a start has just replaced, or after a cancel.
+   * By task: the key's latest record, if that has changed since the task was queued. The runtime gives a task only the committed
+   * record. Without this map, a task could begin with data that a start has just replaced, or after a cancel.
    */
   readonly #changes = new Map<string, JobRecord>();
 

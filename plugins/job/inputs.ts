@@ -1,4 +1,4 @@
-/** What can happen to a job's key, and which of that an event is. */
+/** The inputs of the table in phases.ts: everything that can happen to a job's key. This file also turns an event into its input. */
 
 import type { CloudEvent, Delivery, TaskOutcome } from '../../core/hooks/index.ts';
 import { type Cancel, type Command, commandOfEvent, dueAtMsOf, isCommand } from '../runs/commands.ts';

@@ -28,7 +28,8 @@ export function tellParent({ record: { job }, replies }: Turn, before: Job | und
   if (job?.owner === undefined || isEnd(job.phase) || replies.some(({ to }) => to === job.owner)) return;
   const isHeld = job.phase === 'held';
   const wasHeld = before !== undefined && (before.phase === 'held' || isExhausted(before));
-  // A new request has had no notice yet. A cancel needs one, to show that it has arrived.
+  // A new request from the parent has not been told anything yet. A cancel always gets a notice, so that the parent knows that it has
+  // arrived.
   const isNews = job.owner === before?.owner ? isHeld !== wasHeld : isHeld || job.phase === 'cancelling';
   if (isNews) replies.push(noticeTo(job.owner, isHeld ? job.error : undefined));
 }

@@ -17,9 +17,12 @@ import { isLabelledRunning } from '../runs/commands.ts';
 export type Phase =
   /** It waits for its `delayMs`. */
   | 'delayed'
-  /** It has its task. The runtime takes care of the slot, the attempts and the backoff. */
+  /** The job has a task, which waits or runs. The runtime takes care of the slot, the attempts and the backoff. */
   | 'queued'
-  /** A start has changed its priority or attempts. Its aborted task's outcome starts the new one, which inherits its place. */
+  /**
+   * A start has changed the job's priority or attempts, so its task is being aborted. That task's outcome starts a new task, in the
+   * same place in the queue.
+   */
   | 'requeued'
   /** It has thrown a `RetryLaterError` that uses no attempt. */
   | 'postponed'
@@ -93,7 +96,7 @@ export function phaseOfRun({
   return dueAtMs === undefined ? 'queued' : 'delayed';
 }
 
-/** Whether the older form of a retry has labelled the job, which has not taken it yet. */
+/** Whether a retry in its older form is on its way: it has already changed the job's label, but the job has not handled it yet. */
 export function isRetried(phase: Phase, labels: Labels | undefined): boolean {
   return isLabelledRunning(labels) && statusOf(phase) !== 'running' && takes(phase, 'retry');
 }

@@ -28,7 +28,7 @@ function step(turn: Turn, job: Job): boolean {
   return true;
 }
 
-/** `setState` or a conversion has only set its phase. */
+/** Whether `setState` or a conversion has set the job's phase to an end, without the rest of what ending a job does. */
 function isEndedByHand(job: Job): boolean {
   return job.endedAtMs === undefined || (job.callers !== undefined && !isExhausted(job));
 }
@@ -55,7 +55,7 @@ export function retryOf({ retry, timeoutMs }: Rules, { start }: Job, name: keyof
   return { ...retry, attempts: attempts >= 1 ? attempts : retry.attempts, timeoutMs: timeoutMs ?? retry.timeoutMs };
 }
 
-/** The id tells it from the tasks of a job that was deleted. */
+/** The task's `ref` includes the job's id, so that we cannot mistake it for a task of an earlier, deleted job. */
 function newTask({ record }: Turn, job: Job): { readonly ref: string } {
   job.task = `${job.start.id.slice(0, 8)}-${record.order}`;
   return { ref: job.task };

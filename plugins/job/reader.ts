@@ -20,7 +20,7 @@ export function readerOf(rules: Rules): RunReader {
     startOn: rules.startOn,
     current(key, events) {
       const { record, stage, isCommittedTask } = preview(rules, key, events);
-      // The attempts of the committed task are not those of a job that has replaced it.
+      // If an unhandled start has replaced the job, don't show the old job's attempts as those of the new job.
       const run = record && show(record, isCommittedTask ? key : { ...key, task: () => undefined });
       if (run === undefined || run.status === 'not-started') return undefined;
       return { ...run, phase: phaseOf(run, stage, key.nowMs) };

@@ -52,7 +52,7 @@ export function repliesToCallers(job: Job): LaterReply[] {
     return callers.map((to) => ({ to, error: Object.assign(new RequestError(phase, error), more) }));
   }
   if (phase === 'failed') {
-    // The reason `dead-letter` holds a workflow that has called it.
+    // A workflow that has called this job is held if it gets the reason `dead-letter`, and does not fail.
     const failure = new RequestError(isExhausted(job) ? 'dead-letter' : 'failed', error);
     const isAwaited = isExhausted(job) && job.start.event.workflowcall !== undefined;
     const cause = Object.assign(errorOfJob(job), isAwaited && { name: NOTICES.failedJob });

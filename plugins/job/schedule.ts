@@ -1,4 +1,7 @@
-/** A job's `schedule`: the generator `cron` in short. It fires ordinary starts, so the job itself knows nothing of it. */
+/**
+ * A job's `schedule` is shorthand for the generator `cron`. That generator publishes ordinary starts, so the rest of the job's code
+ * knows nothing of schedules.
+ */
 
 import { faultInOptions } from '../runs/options.ts';
 

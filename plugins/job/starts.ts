@@ -11,7 +11,7 @@ import { isEnd, type StartAction } from './phases.ts';
 import { type Job, type JobRecord, type Next, type Start, TASKS, type Value } from './record.ts';
 import type { Turn } from './turn.ts';
 
-/** A task keeps these as it was queued, so a start that changes them needs a new task. */
+/** A queued task cannot change these attributes. So a start that changes one of them needs a new task. */
 const TASK_ATTRIBUTES = ['priority', 'workflowattempts'];
 
 export const START_ACTIONS: Record<StartAction, (turn: Turn, job: Job, input: StartInput) => void> = {
@@ -136,7 +136,10 @@ export function startsOf({ job, starts }: JobRecord): KeyStarts {
   return { starts, event: job?.start.event, number: job?.number };
 }
 
-/** A start that the key has had before begins nothing, and its caller waits for the same job. @returns whether it is such a start */
+/**
+ * Handles a start that is sent again. It begins no job, and its caller waits for the job of the original start.
+ * @returns whether this start is such a repeat
+ */
 export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
   const { record, nowMs, rules } = turn;
   const { event } = input.start;

@@ -16,7 +16,7 @@ const DEFAULT_PRIORITY = 3;
 const TIMEOUT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 2 ** 31 - 1;
 export const SKIPPED = 'step-skipped';
-/** A task's error loses its class, so this code carries the news that the step has declared its failure. */
+/** A task's error loses its class on the way to `onTask`. So this code marks an error that the user's code has declared final. */
 export const DECLARED = 'step-declared';
 
 export function marked(error: unknown): unknown {

@@ -11,7 +11,7 @@ import { type ResultOptions, type RunQueries, WORKER_WAIT_MS } from './run-queri
 
 /** How long the worker may wait before it responds. The first time is short, because a lost call has to pick its run again. */
 const WAIT_MS = { first: 250, later: 3_600_000 };
-/** Before it asks again, if the worker is away or has not waited. */
+/** How long the caller pauses before it asks again, if the worker is away or has responded without waiting. */
 const PAUSE_MS = 250;
 /** The worker's response to a timeout gets this long to arrive. */
 const GRACE_MS = 100;

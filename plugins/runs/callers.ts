@@ -10,7 +10,7 @@ const REPLIES_CHARS_MAX = 26_000_000;
 /** The requests of the type `threadkeeper.run.result`, each for a run's number. */
 export type Askers = readonly (readonly [to: string, run: number])[];
 
-/** Beyond the limit, it rejects the oldest caller, except a parent workflow, which the error would stop. */
+/** If too many callers wait, this rejects the oldest one. It skips a parent workflow, because the error would stop that workflow. */
 export function limitCallers(callers: string[], start: CloudEvent | undefined, replies: LaterReply[]): void {
   if (callers.length <= WAITING_MAX) return;
   const [to] = callers.splice(start?.workflowcall === undefined ? 0 : 1, 1);

@@ -88,12 +88,18 @@ export function commandOfTimer({ name, data }: Pick<Timer, 'name' | 'data'>): Co
   return name === 'cancel' ? { type: 'cancel', why: cancelText(), conditions } : null;
 }
 
-/** They set this label with the timer `retry`, so that nobody sees the old failure until that fires. */
+/**
+ * An older retry sets the label `running` together with the timer `retry`, so that nobody sees the old failure before that timer
+ * fires.
+ */
 export function isLabelledRunning(labels: LabelSettings | undefined): boolean {
   return labels?.status === 'running';
 }
 
-/** A bulk cancel spares what was started after it began. An offset beyond its own is from before a move of the topic. */
+/**
+ * Whether the run was started after a bulk cancel began, which must then spare it. If the run's offset is beyond the cancel's own
+ * offset, it dates from before a move of the topic, and the run is older.
+ */
 export function isLater(
   start: { readonly offset?: number | undefined } | undefined,
   { at, conditions }: Cancel,

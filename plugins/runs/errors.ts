@@ -21,7 +21,10 @@ export function isFinal(error: unknown): boolean {
   return isOfClass && !(error instanceof UsageError) && propertiesOf(error).isFromRuntime !== true;
 }
 
-/** Refuses a caller although the run has not failed. The cause tells a parent so, which is then held instead of undone. */
+/**
+ * The error for a caller that gets no reply, although the run has not failed. A parent workflow recognizes it by its cause, and is
+ * then held instead of undone.
+ */
 export function noReplyError(message: string): RequestError {
   return Object.assign(new RequestError('failed', message), {
     cause: errorOf({ name: 'Error', message, code: NO_REPLY_CODE }),

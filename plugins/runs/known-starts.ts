@@ -1,4 +1,7 @@
-/** A key's last starts, and the runs that they have led to. They tell a start that is sent again from a new one (E334). */
+/**
+ * Remembers a key's last starts, and the run that each has led to. With that list, we can tell whether a start is new, or is sent
+ * again (E334).
+ */
 
 import { identityOf } from './ids.ts';
 

@@ -18,9 +18,13 @@ const CONNECTED: HealthCheck<ProcessView> = {
   problem: ({ connection }) => (connection.server === null ? describeConnection(connection) : null),
 };
 
-/** A rolling deploy stops an old process once a new one is ready, so that one must be able to take partitions (E356). */
+/**
+ * A rolling deploy stops an old process once a new one is ready. So the new process reports ready only when it can take partitions
+ * (E356).
+ */
 function startCheck(): HealthCheck<ProcessView> {
-  // A reload that loads a store does so in all processes at once, and must not take them all out of service.
+  // Once the check has passed, it stays passed. A reload may load a store in all processes at once, and must not take them all out of
+  // service.
   let hasPassed = false;
   const problem = ({ pipelines: report }: ProcessView): string | null => {
     if (report === NO_PIPELINES) return 'the pipelines are starting';

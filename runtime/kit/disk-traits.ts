@@ -9,8 +9,11 @@ import net from 'node:net';
 import { join } from 'node:path';
 
 /**
- * Whether the folder takes a file, but no Unix socket. Such disks refuse with ENOTSUP, EPERM or EIO, so the code is no guide. A
- * full disk or a lack of descriptors fails the file too, and must not make processes look for each other in different places.
+ * Whether the folder can hold a file, but no Unix socket. Such disks refuse with ENOTSUP, EPERM or EIO, so the error code tells us
+ * nothing.
+ *
+ * We also try a file, because a full disk or a lack of descriptors fails both. In that case the sockets must stay where they are, or
+ * processes would look for each other in different places.
  */
 export function lacksSockets(folder: string): boolean {
   const path = join(folder, probeName());

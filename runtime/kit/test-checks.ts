@@ -1,8 +1,8 @@
 /**
- * The switch for invariants that are too expensive for production, and the way a violation reaches the test that caused it.
+ * Turns on the invariants that are too expensive for production, and reports their violations to the test that caused them.
  *
- * The project's tests set this variable to a file (test/support/violations.ts), so their threads and child processes have it too.
- * It is no setting: its name lacks the prefix of those.
+ * The project's tests set an environment variable to a file's path (test/support/violations.ts), and their threads and child processes
+ * inherit it. The variable lacks the prefix `THREADKEEPER_`, so that it is not taken for a setting.
  */
 
 import { appendFileSync } from 'node:fs';

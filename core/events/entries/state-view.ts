@@ -46,7 +46,7 @@ export interface CurrentKey extends ViewedKey {
   readonly nowMs: number;
   /** The key's events that are stored and due, and that `state` does not reflect yet, oldest first. */
   readonly unhandled: readonly Delivery[];
-  /** Whether those may wait for long, in a pause or behind a backlog. */
+  /** Whether the `unhandled` events may wait for a long time, because of a pause or a backlog. */
   readonly isBehind: boolean;
   /** How far the key's latest task of this name has come. */
   stageOf(name: string): TaskStage;
@@ -75,9 +75,15 @@ export interface StateView {
   read?(key: CurrentKey, query: unknown): Reading;
   /** The label `status` as it will be after the unhandled events. With it, a stream's `untilStatus` need not wait for a backlog. */
   statusOf?(key: CurrentKey): string | undefined;
-  /** Whether the event may abort its key's tasks. None of them starts while such an event is stored and not handled. */
+  /**
+   * Whether the event may abort its key's tasks, as a cancel does. While such an event is stored and not yet handled, no task of its
+   * key starts.
+   */
   stopsTasks?(event: CloudEvent): boolean;
-  /** An erase removes a key's open requests without calling `onTask`. For each, it first emits what this returns for the task's `data`. */
+  /**
+   * An erase removes a key's open requests without calling `onTask`. To tell the other side, it first calls this with each request's
+   * `data`, and emits what this returns.
+   */
   onErasedRequest?(data: unknown): EmittedEvent | undefined;
 }
 

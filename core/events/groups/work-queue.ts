@@ -6,7 +6,7 @@
 export interface Batching {
   /** A call gets at most this many events. */
   readonly max: number;
-  /** A call gets fewer once the oldest has waited this long. */
+  /** A call gets a smaller batch once the oldest event has waited this long. */
   readonly ms: number;
 }
 

@@ -30,8 +30,8 @@ export interface Mismatch {
   readonly problem: string;
   readonly fix: string;
   /**
-   * @internal Set if the pipeline is missing. It lists the new pipelines that may be this one under another name: those of the change
-   * that removes it, if it has open work or state.
+   * @internal Set if the pipeline is missing from the configuration. If it has open work or state, this lists the pipelines that the
+   * same change adds. Any of them could be the missing pipeline under a new name.
    */
   readonly successors?: readonly string[];
 }

@@ -1,4 +1,7 @@
-/** Counts the work that waits for a pipeline which the code does not have. Ended jobs and runs are data, and no work. */
+/**
+ * Counts the work that waits for a pipeline which the code does not have. Jobs and runs that have ended are still stored, but don't
+ * count.
+ */
 
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
@@ -24,7 +27,7 @@ type Kind = keyof typeof NOUNS;
 export type OpenWork = { readonly [Name in Kind]?: number };
 
 const ENDED: readonly unknown[] = ['done', 'failed', 'cancelled'];
-/** These belong to a run, if the pipeline has runs. */
+/** In a pipeline with runs, tasks and entries are parts of a run, and not work of their own. */
 const PARTS: readonly Kind[] = ['tasks', 'entries'];
 
 /** Reads a state topic, in which later events replace earlier ones. It remembers at most `STORE_COUNTED_MAX` open records. */

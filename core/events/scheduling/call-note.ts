@@ -1,10 +1,11 @@
 /**
- * The note through which a task's call reaches its partition's owner, once it runs in another process than that one (E357). The two
- * take turns, so they never write it at the same time:
+ * A task's call keeps running when its partition moves to another process (E357). Only the partition's new owner may change the task.
+ * So the calling process passes its writes and its end to the owner in a stored note. The two processes take turns, so they never
+ * write the note at the same time:
  *
  *     running ──▶ write ──the owner commits it──▶ written ──▶ … ──▶ ended ──the owner takes the end──▶ removed
  *
- * The owner also removes the note if the task has ended meanwhile, or if the call's process has stopped renewing its sign of life.
+ * The owner also removes the note if the task has ended meanwhile, or if the calling process has stopped renewing its sign of life.
  */
 
 import { NEVER, type StoreRecord } from '../state/record-format.ts';
@@ -22,7 +23,7 @@ export type CallWrite =
 export interface CallEnd {
   readonly type: 'ended';
   readonly end: AttemptEnd;
-  /** As in a task, if the call has ignored its abort. */
+  /** Set if the call has ignored its abort. It means the same as a stored task's `lingersMs`. */
   readonly lingersMs?: number | undefined;
 }
 
@@ -33,9 +34,9 @@ export type CallStage =
   | { readonly type: 'written'; readonly sequence: number | null }
   | CallEnd;
 
-/** The first three name the attempt. */
+/** `id`, `attempt` and `dueMs` identify the attempt. If the stored task has other values, the note is outdated. */
 export interface CallNote extends Pick<StoredTask, 'id' | 'attempt' | 'dueMs'> {
-  /** The name of the note with its process's sign of life. */
+  /** The name of another note, which the calling process keeps renewing to show that it is alive. */
   readonly sign: string;
   readonly startedMs: number;
   readonly stage: CallStage;
@@ -59,7 +60,7 @@ export function nextCallStep({ id, attempt, dueMs, stage }: CallNote, { task, is
   return stage.type === 'write' ? 'write' : 'hold';
 }
 
-/** It has the task's key, so that an erase finds it, and so that it may be large. */
+/** The name contains the task's key. So an erase of the key finds the note, and the note may be large. */
 export function callNoteName(ref: string): string {
   return `o${ref.slice(1)}`;
 }

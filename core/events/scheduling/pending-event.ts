@@ -118,7 +118,7 @@ export class PendingEvent implements DueItem {
   givenUp: GivenUp | null = null;
   /** It never starts again. */
   isCancelled = false;
-  /** An eager task of its result has begun, and then that result was not committed. */
+  /** Set if the handler's result for this event has started an eager task, and that result was then not committed. */
   isUncertain = false;
   /** It shared a failure with others, so it runs by itself. */
   isAlone = false;

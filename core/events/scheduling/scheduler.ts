@@ -500,7 +500,7 @@ export class Scheduler {
     return event.status === 'running' && event.hasCredit && !event.isStoring && queueOf(event).first === event;
   }
 
-  /** Whether its key has no other event that is read and due, here or in the backlog. */
+  /** Whether this is the only event of its key that has been read and is due, in memory or in the stored backlog. */
   isAlone(event: PendingEvent): boolean {
     const { key, length, mayHaveGap } = queueOf(event);
     return length === 1 && !(mayHaveGap && key !== null && this.#settings.backlog?.countOf(key, 1));

@@ -138,7 +138,10 @@ export class TaskQueue {
     return hasSlot && kept >= free && !this.#busy.has(next.key) ? this.#search(0, elapsedMs) : next;
   }
 
-  /** What a task that is not stored yet would wait for; null if it may start. Call it after `peek`, which has the stored ones. */
+  /**
+   * Returns what an eager task, which is not stored yet, would have to wait for. Null means that it may start. Call `peek` first,
+   * because that finds out what the stored tasks wait for.
+   */
   holdOf({ key, limiter }: Call, elapsedMs: number): 'slots' | 'limits' | null {
     if (this.heldBy === 'slots') return 'slots';
     // A stored task waits for a limit, or the search goes on after a turn.
@@ -150,7 +153,7 @@ export class TaskQueue {
     return isLimited ? 'limits' : null;
   }
 
-  /** The task that `peek` has found last has started, or one that `holdOf` has let pass. */
+  /** Call this when a task starts: either the last one that `peek` returned, or one for which `holdOf` returned null. */
   onStarted({ key, limiter }: Call, elapsedMs: number): void {
     const { calls = 0, starts = 0 } = this.#busy.get(key) ?? {};
     this.#calls += 1;

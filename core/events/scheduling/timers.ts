@@ -147,7 +147,10 @@ export class Timers {
     return this.#partitions.get(partition)?.overdue.size ?? 0;
   }
 
-  /** `overdueIn` without outcomes. Running tasks add those without asking for room, so they would crowd the timers out. */
+  /**
+   * Like `overdueIn`, but does not count the outcomes of tasks. A task adds its outcome without checking for room, so counting
+   * outcomes could leave no room for timers.
+   */
   overdueTimersIn(partition: number): number {
     return this.overdueIn(partition) - (this.#partitions.get(partition)?.overdueOutcomes ?? 0);
   }

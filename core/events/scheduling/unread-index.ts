@@ -1,6 +1,8 @@
 /**
- * Finds a key's events among those that a pipeline has not read yet, in one partition. It keeps a hash and an offset for each, so
- * it needs 12 bytes for an event, and has nothing that an erase would have to remove. The caller reads the events, and checks their keys.
+ * Finds a key's events among those that a pipeline has not read yet, in one partition.
+ *
+ * The index keeps only a hash of the key and an offset, 12 bytes for each event. So it holds no data that an erase would have to
+ * remove. Two keys can have the same hash, so the caller reads the events, and checks their keys.
  */
 
 import { ringHash } from '../../kit/placement/hash-ring.ts';

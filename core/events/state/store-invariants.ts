@@ -1,6 +1,7 @@
 /**
- * Checks a store of keys against one that is built anew from its records. The first has taken every change and removal, and the second
- * only what is left. So a count or an index that has drifted shows as a difference. It reads the whole store, so only tests run it.
+ * Checks a store of keys by building a second store from its records, and comparing the two. The original has seen every change and
+ * removal, while the copy sees only the records that are left. So a count or an index that has drifted shows as a difference. The
+ * check reads the whole store, so only tests run it.
  *
  * key-store.ts describes the entries.
  */
@@ -12,7 +13,7 @@ import { KeyStore, type PartitionCounts } from './key-store.ts';
 /** A larger store is not checked. */
 const ENTRIES_MAX = 5000;
 const EVERYTHING = { from: '', before: '\uffff', limit: ENTRIES_MAX };
-/** The indexes that decide what runs. The others gather changes in memory, and a check must not flush those. */
+/** The indexes that decide what runs. We skip the other indexes: they collect changes in memory, and a check must not flush those. */
 const INDEXES = { T: 'timers', W: 'delayed events', O: 'outcomes of tasks', b: 'the backlog' };
 
 /** @returns how many entries it has visited. @throws InvariantViolation, or any error of the store */

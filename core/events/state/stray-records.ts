@@ -16,7 +16,10 @@ import {
 } from './record-format.ts';
 
 const PAGE = 256;
-/** A cancel's mark is about its partition's offsets, a timeline entry never changes, and a running call may be writing its note. */
+/**
+ * The kinds of notes that move with their key to another partition. Three kinds stay: a cancel's mark (`c`) refers to the offsets of
+ * its partition, a timeline entry (`t`) never changes, and a running call may still be writing its note (`o`).
+ */
 const MOVING_KINDS = KEY_NOTE_KINDS.filter((kind) => kind !== 'c' && kind !== 't' && kind !== 'o');
 
 interface StraySearch {

@@ -79,7 +79,7 @@ export function openSpans(records: KeyStore, key: string): ReadonlyMap<string, S
   return new Map(records.notes(range).map(({ name, text }) => [name.slice(range.from.length), JSON.parse(text)]));
 }
 
-/** Of the key's tasks of this name, open or ended. */
+/** Returns the last span with a checkpoint, among the key's open and ended tasks of this name. */
 export function lastCheckpointedSpan(
   records: KeyStore,
   key: string,

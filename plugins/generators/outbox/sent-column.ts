@@ -3,7 +3,7 @@
 import type { SqlDatabase, SqlStatement } from '../../handlers/sql/connection.ts';
 import { plain, type Row, SECONDS_MAX } from './columns.ts';
 
-/** Without case and underscores: `processedAt`, `published_on_utc`, `isSent`. */
+/** The usual names of such a column, such as `processedAt`, `published_on_utc` and `isSent`. Case and underscores are ignored. */
 const USUAL_NAME =
   /^(is|was|date)?(processed|published|sent|dispatched|delivered|relayed|handled)(at|on|date|time|timestamp)?(utc)?$/;
 const UNSENT = /^(null|false|0)$/;

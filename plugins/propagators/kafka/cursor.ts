@@ -50,7 +50,7 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
   };
 }
 
-/** Reads a partition from an offset, or from so many before its end if that is negative. */
+/** Reads a partition from an offset. A negative offset counts from the partition's end. */
 export async function* scanFrom(
   cluster: KafkaCluster,
   {

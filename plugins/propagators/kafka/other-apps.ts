@@ -17,7 +17,10 @@ const REMOVAL_MS = 3000;
 
 export const USE_PREFIX = 'give each app its own prefix in the options of the kafka propagator, such as "staging."';
 
-/** A restored backup has the znode of its original, which may still run. So the restore is part of the id. */
+/**
+ * A restored backup has the same id znode as its original, which may still be running. So the id also includes the restore, which
+ * tells the two apart.
+ */
 export async function readEnsembleId({ znodes, restore }: BrokerGroups): Promise<string> {
   for (;;) {
     const found = await znodes.read(ID_PATH);

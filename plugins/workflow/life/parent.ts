@@ -32,7 +32,8 @@ export async function tellParent(turn: Turn, before: Told, call: Partial<TaskPau
   head.isPaused = (needsTask && !turn.isInStep && (await call.areTasksPaused?.())) || undefined;
   if (needsTask && !head.isPaused) turn.wakeWithin(PAUSE_LOOK_MS);
   const error = noticeOf({ held: run.whyHeld, isPaused: head.isPaused });
-  // A new request has had no notice yet. A cancel needs one, to show that it has arrived.
+  // A new request from the parent has not been told anything yet. A cancel always gets a notice, so that the parent knows that it has
+  // arrived.
   const isNews = owner === before.owner ? error !== noticeOf(before) : error !== undefined || run.phase !== 'advancing';
   if (isNews) replies.push(noticeTo(owner, error));
 }

@@ -165,7 +165,7 @@ function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boole
 function refuse({ replies, cached }: Turn, { type, id }: CloudEvent, caller: string | null, why: string): void {
   const text = `event ${JSON.stringify(type)} starts nothing: ${why}`;
   if (caller !== null) return void replies.push({ to: caller, error: new RequestError('failed', text) });
-  // Each cause is a kind of its own, so that harmless repeats cannot hide lost data.
+  // Warnings are throttled by kind. Each cause gets its own kind, so that many harmless repeats cannot hide a warning about lost data.
   cached.services.warn(why, why === OTHER_DATA ? `${text}. The data of ${JSON.stringify(id)} ${DROPPED}` : text);
 }
 

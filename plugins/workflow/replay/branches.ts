@@ -15,7 +15,7 @@ import { isDeclared } from '../steps/step-error.ts';
 import { NEVER, type Replay } from './replay.ts';
 
 const MAP_CONCURRENCY = 10;
-/** How many items of one `map` can be without a slot, because they were held. */
+/** How many held items of one `map` can give up their slot, so that later items run in their place. */
 const HELD_MAX = 1000;
 
 export async function map<Item, Result>(

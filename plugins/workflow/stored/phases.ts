@@ -118,7 +118,7 @@ export function rowOf(life: Life): Row {
   return rulesOf(life).table[phaseOf(life)];
 }
 
-/** Whether the older form of a retry has labelled the run, which has not taken it yet. */
+/** Whether a retry in its older form is on its way: it has already changed the run's label, but the run has not handled it yet. */
 export function isRetried(life: Life, labels: LabelSettings): boolean {
   return isLabelledRunning(labels) && (life.held !== undefined || rowOf(life).retry === 'rewind');
 }

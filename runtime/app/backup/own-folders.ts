@@ -1,4 +1,7 @@
-/** On a disk that ignores case, the files of two topics whose names differ only so would overwrite each other. */
+/**
+ * Refuses a backup with topics such as `sendEmail` and `sendemail` on a disk that ignores case, where their files would overwrite each
+ * other.
+ */
 
 import { ignoresCase } from '../../kit/disk-traits.ts';
 import { BackupError } from './folder.ts';

@@ -1,4 +1,7 @@
-/** The caller's side of `get`, `set` and `watch`. It has the schemas, and leaves the znodes to the operations of the table. */
+/**
+ * The caller's side of `get`, `set` and `watch`. It checks values against their schemas, and reads and writes znodes through the table
+ * of operations.
+ */
 
 import { decodeData, encodeValue, pathOf, type ZnodeDefinition } from '../../../core/hooks/znode-definition.ts';
 import { SerialQueues } from '../../../core/kit/serial-queue.ts';
@@ -66,7 +69,7 @@ export class AppZnodes {
   set(znode: string | ZnodeDefinition, given: unknown): Promise<unknown> {
     const path = pathOf(znode);
     if (typeof given === 'function') return this.#writes.run(path, () => this.#update(znode, (now) => given(now)));
-    // At once, because the caller may change the object while the write waits.
+    // Encode the value at once, because the caller may change the object while the write waits.
     const encoding = encode(znode, given);
     encoding.catch(() => {});
     return this.#writes.run(path, async () => {
@@ -117,7 +120,10 @@ function stateOf(path: string, { data, stat, server }: SentZnode): ServedState {
   return { type: 'present', path, data: data === null ? null : Buffer.from(data, 'base64'), stat, server };
 }
 
-/** Computing from the default would silently replace what somebody has mistyped, such as a whole list or a counter. */
+/**
+ * Returns the value to pass to the function of a `set`, and throws if the stored value is invalid. If we used the default instead, a
+ * typo in a long list would make the next `set` silently replace the whole list.
+ */
 async function currentOf(znode: string | ZnodeDefinition, state: ZnodeState): Promise<unknown> {
   if (typeof znode === 'string') return stringOf(state);
   const decoded = await decodeData(znode, state.data);

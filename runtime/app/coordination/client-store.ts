@@ -27,7 +27,8 @@ export function clientStore(client: () => ObservableClient): ZnodeStore {
 
     async write({ path, text, version }, signal) {
       const parent = await patiently(() => client().exists(parentOf(path), { linearizable: true, signal }), signal);
-      // The recipe would create containers, which go with their last child, and would take a value of their own along.
+      // We create the parents ourselves. The recipe would create them as containers, which are deleted with their last child, even if
+      // somebody has set a value in them.
       if (parent === null) for (const one of parentsOf(path)) await createMissing(client(), one, { signal });
       try {
         await compareAndSet(client(), { path, data: text, version, acl: undefined, signal });

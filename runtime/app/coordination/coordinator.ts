@@ -24,7 +24,10 @@ import type { Recipes } from './recipes.ts';
 export interface Member<Data = unknown> {
   /** Unique for its subscription. */
   readonly id: string;
-  /** What it has passed as `as`. If another ZooKeeper client has stored something else than JSON, that is a string. */
+  /**
+   * The value that the member passed as `as`. If another ZooKeeper client has stored data that is not JSON, this is that data as a
+   * string.
+   */
   readonly data: Data;
 }
 
@@ -61,7 +64,7 @@ export class Coordinator {
         const hold = await recipes.waitForTurn({ path, name: 'latch-' }, signal);
         await withAnySignal([hold.signal, signal], async (leading) => {
           if (leading.aborted) return;
-          // Not after an `await`: the subscriber must have stopped before anybody else can lead.
+          // This must be synchronous: the subscriber must have stopped before anybody else can lead.
           leading.addEventListener('abort', () => subscriber.next(false));
           const ended = untilAborted(leading);
           subscriber.next(true);
@@ -69,7 +72,7 @@ export class Coordinator {
         });
         if (hold.signal.aborted && !signal.aborted)
           this.#parts.seams.log.warn(`no longer the leader of ${path}: ${messageOf(hold.signal.reason)}`);
-        // A refusal leaves the znode until its session ends.
+        // If the release fails, the znode stays until its session ends.
         hold.release().catch(() => {});
       }
     });

@@ -16,7 +16,10 @@ import { retry } from '../../kit/retry.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
 import type { Recipes, Turn } from './recipes.ts';
 
-/** A call that waits so long for work of its own process may be a part of that work. */
+/**
+ * We warn if a call waits this long for a lock that its own process holds. The call may have been made inside that lock, and would
+ * then wait forever.
+ */
 const WARN_AFTER_MS = 30_000;
 
 /** What the work of `lock` gets. */
@@ -39,7 +42,7 @@ interface LockCall {
   readonly waiting: AbortSignal;
   /** Aborts the work. */
   readonly signal: AbortSignal | undefined;
-  /** With this error, it does not wait for a lock that is taken. */
+  /** If set, the call does not wait for a lock that is taken, and rejects with this error. */
   readonly ifTaken: Error | undefined;
 }
 
@@ -70,7 +73,8 @@ export class Locks {
         return await work({ signal, token: turn.token });
       }),
     ]);
-    // The signal alone does not tell: work that has blocked the thread ends before the timer that would abort it.
+    // The signal is not enough to tell whether the lock was lost. Work that has blocked the thread ends before the timer that would
+    // abort the signal can fire.
     const { isHeld } = turn;
     end();
     const releasing = turn.release();

@@ -1,6 +1,6 @@
 /**
- * During the deploy that first uses coordination, the owner or the worker may be a version without it. Calls then wait for the next
- * one, as they do while there is none.
+ * During the first deploy that uses coordination, the owner or the worker may still run a version without it. Calls then wait for the
+ * next owner, just as they do while there is no owner.
  */
 
 import { hasCode } from '../../../core/kit/errors.ts';

@@ -41,7 +41,7 @@ export interface SentZnode {
   readonly data: string | null;
   /** Null if the znode is missing. */
   readonly stat: Stat | null;
-  /** Differs for each runtime, so that a reader notices a takeover, and repeats its report. */
+  /** Identifies this runtime. When it changes, a reader knows that there was a takeover, and reports an invalid value again. */
   readonly server: string;
 }
 

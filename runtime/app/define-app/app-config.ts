@@ -18,7 +18,10 @@ import { isOfApp, listedHandlers, listedPlugins, listFolderOf } from './handler-
 const IDLE_MS = 10_000;
 /** Fewer wake-ups in an idle process. */
 const HEARTBEAT = { heartbeatMs: 1000, heartbeatTimeoutMs: 10_000 };
-/** For a handler that only the rc file names. Its definition may have a `file`, so `threads` is no mistake. */
+/**
+ * A placeholder `file` for a handler that only the rc file names. The real definition may have a `file`, so a `threads` setting must
+ * not be reported as a mistake.
+ */
 const UNKNOWN_FILE = 'file:///';
 
 export interface AppHandler {
@@ -117,7 +120,10 @@ export function withHandlers(entries: readonly unknown[], handlers: readonly App
   return all;
 }
 
-/** An entry with a plugin's name gives it its place in the order, and its options. A stored configuration has such entries too. */
+/**
+ * Adds the app's plugins to the rc file's `plugins`. If an entry there has a plugin's name, the plugin takes that entry's position and
+ * options. A stored configuration has such entries too.
+ */
 function withPlugins(entries: unknown, plugins: AppParts['plugins']): unknown {
   if (!Array.isArray(entries)) return entries;
   const all: unknown[] = [...entries];

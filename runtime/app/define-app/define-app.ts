@@ -167,7 +167,7 @@ export class App extends CoordinatedOperations {
       this.#with(begin).catch((error: unknown) => {
         const log = this.hostLog ?? createLog('runtime');
         log('warn', `consumer ${options.group} of topic ${topicName(topic)} does not start: ${messageOf(error)}`);
-        // After a stop, `retry` would keep the process alive forever.
+        // After a stop, we complete. With an error, the user's `retry` would subscribe again and again, and keep the process alive.
         if (hasCode(error, 'CLOSED')) subscriber.complete();
         else subscriber.error(error);
       });
@@ -228,7 +228,7 @@ export class App extends CoordinatedOperations {
   async #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
     if (isBuilding()) {
       const fix = "render this route at request time (in Next.js: export const dynamic = 'force-dynamic')";
-      // With this code, a watch does not try again, which would keep the build from ending.
+      // With the code CLOSED, a watch gives up. If it kept trying, the build would never end.
       throw Object.assign(new Error(`the app does not run during a build: ${fix}`), { code: 'CLOSED' });
     }
     return await act(await this.#withHost((host) => host.runtimeFor(this.#definition)));

@@ -344,7 +344,7 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   if (plain.file !== null && kindOfFile(plain.file) === 'zoo.cfg')
     throw new TypeError(`defineApp needs an rc file or none, and ${plain.file} is a zoo.cfg`);
   const handlers = await Promise.all((options.handlers ?? []).map((one) => readHandler(one, plain.directory)));
-  // A guest would find out only when it takes over.
+  // Refuse a job without `run` now. Otherwise a guest would fail only when it takes over.
   const idle = handlers.find(({ use }) => propertiesOf(propertiesOf(use).runs).hasRun === false);
   if (idle !== undefined && options.pipelines !== false)
     throw new TypeError(`job ${idle.name} needs a function run. To only add such jobs, take it out of handlers`);

@@ -210,7 +210,8 @@ export class RemoteMember implements DeliverySource {
   /** @returns null if the membership has ended first */
   async #send(membership: Membership, route: string, params: object): Promise<Outcome<number[] | undefined> | null> {
     const body = JSON.stringify({ member: membership.id, ...params });
-    // Sending it twice does no harm, and an acknowledgment that is lost would keep its room forever.
+    // Try until it arrives. A repeated request does no harm, but after a lost acknowledgment, its deliveries would count against
+    // `unackedMax` forever.
     while (membership === this.#membership) {
       try {
         return await this.#link.call(route, body, { signal: membership.ending.signal });

@@ -87,7 +87,7 @@ export class RelayedMember implements OpenConsumer {
     this.#checkFinished();
   }
 
-  /** A reader that is late is not this process's failure, so it always resolves with true. */
+  /** Always resolves with true: if the reader in the other process is late, that is no failure of this process's stop. */
   finish(): Promise<boolean> {
     this.#finishing ??= this.#finish();
     return this.#finishing;

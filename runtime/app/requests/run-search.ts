@@ -20,7 +20,10 @@ import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { isCancelledWithAll, type ListedRun, listedRuns, showsRuns, storedKeyOf } from './listed-runs.ts';
 
-/** How many runs are read: between two turns of the event loop, for one page of a list, and for the counts of one status. */
+/**
+ * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a list, and the last for the counts
+ * of one status.
+ */
 const READ_MAX = { atOnce: 100, page: 2000, counts: 10_000 } as const;
 const GROUPS_MAX = 50;
 
@@ -39,7 +42,7 @@ export interface RunsOverview {
   readonly causes: Groups;
   /** How many runs it has read for this. */
   readonly read: number;
-  /** Open runs beyond the bound, which are in no phase here. */
+  /** How many open runs were not read because of `READ_MAX`. They are missing from `byPhase`. */
   readonly uncounted: number;
 }
 

@@ -7,9 +7,9 @@ import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-req
 import { wallMs } from '../../kit/clock.ts';
 import type { Runtime } from '../runtime.ts';
 
-/** Other steps of the run may end between the read and the write. */
+/** We try again if another step of the run ends between our read and our write. */
 const ATTEMPTS_MAX = 5;
-/** Without `sleep`, it ends the delay. `nth` counts a name that repeats. */
+/** Without `sleep`, the request ends the delay of the run's start. If several sleeps have that name, `nth` chooses one. */
 const WAKE = { pipeline: text(), key: text(), sleep: optional(text()), nth: optional(number({ min: 1, whole: true })) };
 
 export const RUN_WAKE_REQUESTS = {

@@ -25,7 +25,7 @@ export function backedUpReply<Reply>(
   return reply.then(
     (value) => wait().then(() => value),
     async (error: unknown) => {
-      // A refusal is a promise too: `duplicate` says that the first event is stored.
+      // Some errors must wait for the backup too. For example, `duplicate` tells the caller that the first event is stored.
       if (error instanceof RequestError && error.reason !== 'timeout' && error.reason !== 'closed') await wait();
       throw error;
     },

@@ -88,7 +88,7 @@ export interface EventLogOptions {
   readonly firstProducerId?: number;
   /** @internal Their disks are watched. */
   readonly directories?: Directories | undefined;
-  /** @internal Whether the disk of the topics does. */
+  /** @internal Whether the disk that holds the topics ignores the case of file names. */
   readonly ignoresCase?: boolean;
 }
 

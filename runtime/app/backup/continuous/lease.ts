@@ -18,7 +18,7 @@ import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
 /** How long a released lease stays with its directory, so that a spare machine does not take over in the middle of a restart. */
 const RELEASED_MS = 5000;
 const RENEWALS_PER_LEASE = 3;
-/** A look that takes this long is an outage, even if it succeeds. */
+/** If reading the backup's head takes this long, we count that as an outage of the store, even if the read succeeds. */
 const STALL_MS = 5000;
 /** A request of the holder may hang for 10 s after an outage (bucket.ts), which is longer than a short lease. */
 const AFTER_OUTAGE_MS_MIN = 12_000;

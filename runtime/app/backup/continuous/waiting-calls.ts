@@ -1,6 +1,6 @@
 /**
- * The calls that wait for the backup under `acknowledge` (E146). A moment answers only those that came before it was begun: one that is
- * under way may have been taken before a later call's change.
+ * The calls that wait for the backup under `acknowledge` (E146). A call is answered only by a moment that began after the call did. A
+ * moment that was already under way may lack the call's change.
  */
 
 import { sharedAbort } from '../../../kit/shared-abort.ts';

@@ -79,7 +79,7 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
       continue;
     }
     const { erased, withdrawals, isBusy } = round;
-    // They come first, so that a crash cannot lose them.
+    // Commit the withdrawals before the erase. In the other order, a crash in between would lose them.
     for (const one of withdrawals) commits.add(commitOfWithdrawal(one));
     for (const part of partsOf(erased, intake.store.topic.own.current?.batchMax ?? Infinity)) {
       pending += 1;

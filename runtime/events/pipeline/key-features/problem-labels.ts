@@ -1,4 +1,4 @@
-/** Calls the hook `problem` once a commit has given a key that label, or another cause in it. */
+/** Calls the hook `problem` after a commit that gives a key the label `problem`, or changes that label's value. */
 
 import { PROBLEM_LABEL } from '../../../../core/events/labels/labels.ts';
 import { labelsTextOf } from '../../../../core/events/state/key-record.ts';
@@ -6,7 +6,7 @@ import type { HookTable, KeyProblem } from '../../../../core/hooks/plugin-hooks.
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
 import { addressOf, type Commit, type CommitPart, recordOf } from '../event-path/commit/commit.ts';
 
-/** It compares a result with the key's latest record, so it has to come before `keyRecords`, which replaces that. */
+/** This part compares a result with the key's latest record. So list it before `keyRecords`, which replaces that record. */
 export function problemLabels(
   pipeline: string,
   { keys, mirror }: Pick<PipelineStore, 'keys' | 'mirror'>,

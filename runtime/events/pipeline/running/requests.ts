@@ -201,7 +201,10 @@ export class Requests {
     }
   }
 
-  /** A read waits for the pipeline's work. A stop treats it like a request, whose event is handled once it waits for no event. */
+  /**
+   * Registers a read that waits for the pipeline's work, such as a job's `result`. A stop treats that read like a request. While the
+   * read waits for events, it counts as a request whose event is not handled yet.
+   */
   addWaiter(pipeline: string): { waitsForEvents(waits: boolean): void; end(): void } {
     const waiter = { pipeline, count: 0 };
     const waitsForEvents = (waits: boolean): void => {

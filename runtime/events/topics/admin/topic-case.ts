@@ -1,4 +1,7 @@
-/** A topic's folder has its name. So on a disk that ignores case, `sendEmail` and `sendemail` would share one, and the second is refused. */
+/**
+ * A topic's folder is named after the topic. On a disk that ignores case, `sendEmail` and `sendemail` would share a folder, so we
+ * refuse the second topic.
+ */
 
 import { TOPICS_PATH } from '../../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';

@@ -126,7 +126,8 @@ class Membership implements OpenConsumer {
 
   /** An earlier subscription's running calls come first: their keys must not start again beside them. */
   async #awaitTurn(others: readonly Membership[]): Promise<void> {
-    // An operator may subscribe again just before it unsubscribes. And `retry()` must not block the thread while an event fails.
+    // Wait a turn, for two reasons. An RxJS operator may subscribe again just before it unsubscribes. And with an event that keeps
+    // failing, `retry()` would otherwise block the thread.
     await nextTurn();
     const { warn } = this.#host;
     const earlier = others.filter((other) => other.#leaving.signal.aborted);
@@ -156,7 +157,10 @@ class Membership implements OpenConsumer {
   }
 }
 
-/** How many events may be read and not committed. Beyond those in calls, there is room to find free keys and to fill batches. */
+/**
+ * How many events may be read but not yet committed. That is more than the running calls hold, so that we can find keys that are free,
+ * and fill batches.
+ */
 function windowOf({ concurrency = 1, batch }: Plan['options']): number {
   return Math.min(UNACKED_MAX, Math.max(PULL_MAX, 2 * concurrency * (batch?.max ?? 1)));
 }
@@ -319,7 +323,7 @@ class Calls {
     this.#step();
   }
 
-  /** The work gets no delivery, so it could not see a `schemaFault`. */
+  /** The user's function gets only the event, and could not see the delivery's `schemaFault`. So we check that here. */
   #check(delivery: Delivery): ReturnType<typeof readDelivery> {
     const { topic, schemaFault } = delivery;
     if (schemaFault !== undefined) return new EventDataError(topic, [schemaFault]);

@@ -9,7 +9,7 @@ export const PULL_MAX = 256;
 export const UNACKED_MAX = 100_000;
 export const STOP_TIMEOUT_MS = 10_000;
 export const TIMER_MAX_MS = 2 ** 31 - 1;
-/** A consumer that has waited this long for its program says so. */
+/** A consumer logs a warning once it has waited this long for the user's code. */
 export const STALL_MS = 10_000;
 
 /** Options for consuming a topic in a consumer group. */
@@ -39,7 +39,7 @@ export interface ConsumerOptions {
 export interface ConsumeBatch {
   /** A call gets at most this many events. */
   readonly max: number;
-  /** A call gets fewer once the oldest has waited this long. */
+  /** A call gets fewer than `max` events once the oldest event has waited this long. */
   readonly ms: number;
 }
 
@@ -76,7 +76,10 @@ export function checkConsumerOptions({
   checkWhole('stopTimeoutMs', stopTimeoutMs, [0, TIMER_MAX_MS]);
 }
 
-/** @throws TypeError, RangeError. As an error of the observable, a mistake would be retried forever. */
+/**
+ * Checks the arguments at the call. If a mistake became an error of the observable, `retry` would repeat it forever.
+ * @throws TypeError, RangeError
+ */
 export function checkConsume(options: ConsumeOptions<ConsumeBatch | undefined>, work: unknown): void {
   if (typeof options?.group !== 'string') throw new TypeError("consume: expected options such as { group: 'report' }");
   if (typeof work !== 'function') throw new TypeError('consume: expected a function as the third argument');

@@ -83,7 +83,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   #filling: Promise<boolean> | null = null;
   /** In the order of delivery. */
   readonly #unacked = new Set<Delivery>();
-  /** The program has them, and a stop waits until they are settled. */
+  /** The deliveries that the user's code has received and not settled. A stop waits for them. */
   readonly #open = new Set<Delivery>();
   /** With `ack: 'auto'`: done, and not settled yet. */
   readonly #handled: Delivery[] = [];
@@ -115,7 +115,8 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
       );
       return () => this.#onLeft(subscriber);
     });
-    // RxJS's `from` prefers this to the iterator, which it would take for a loop that waits for its work.
+    // Makes RxJS's `from(consumer)` use the observable. Otherwise `from` would use the iterator, and we would mistake it for a loop
+    // that finishes each event before it takes the next.
     Object.defineProperty(this, observable, { value: () => this.deliveries$ });
     consumers.add({ isWork: false, finish: () => (this.#finishing ??= this.#finish()) }, source.ended);
     source.onChange(() => {

@@ -78,7 +78,7 @@ interface HandlerFactory {
   readonly plugin: string;
   /** With the defaults of its definition. */
   readonly config: HandlerConfig;
-  /** The object by which it finds the threads that were started early. */
+  /** Threads that were started early are looked up by the identity of this object. */
   readonly pool: HandlerConfig;
   /** The defaults that cannot apply, and the schedules that cannot start its runs. */
   readonly warnings: readonly string[];
@@ -195,7 +195,10 @@ async function checkSchedules(
   return { config: { use: 'cron', options: schedules, isOfHandler: true }, step };
 }
 
-/** Tells a generator that starts runs of the others of its kind that do so on its topic. */
+/**
+ * If the pipeline's generator starts runs, this gives it the options of its siblings: the generators of the same kind that start runs
+ * on the same topic.
+ */
 function withSiblings(pipeline: CheckedPipeline, all: readonly CheckedPipeline[]): CheckedPipeline {
   const { generator, config } = pipeline;
   if (generator === null) return pipeline;
@@ -336,7 +339,7 @@ async function checkHandler(
   const startOn = loader.plugins.get(plugin)?.startOn;
   const warnings = [...ignored, ...scheduleWarnings(assemble.config, whole, startOn)];
   const { threads, timeoutMs, memoryMiB } = config;
-  // A guest starts threads before it has loaded any definition.
+  // A guest starts its threads early, from `given`, before it has loaded the definition. Keep that object if those threads still fit.
   const pool = threads === given.threads ? given : config;
   const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
   const state = recipe.state ?? null;

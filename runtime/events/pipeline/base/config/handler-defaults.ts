@@ -55,7 +55,8 @@ export function withDefaults(
   const edited = Object.entries(config).filter(([name, now]) =>
     loaded.some(([one, was]) => one === name && !isSame(was, now)),
   );
-  // Only the default of 1 gives way. A test topology sets 0, and so does a handler without a file.
+  // The definition's `threads` replaces only the default of 1. A 0 must stay: a test topology sets it, and so does a handler without a
+  // file.
   const threads = config.threads === 1 ? (values.threads ?? 1) : config.threads;
   return { config: { ...config, threads, ...definableSettings(values), ...Object.fromEntries(edited) }, warnings };
 }

@@ -18,9 +18,12 @@ import type { SentRuns } from './sent-runs.ts';
 import type { SentTasks } from './sent-tasks.ts';
 
 const LOOK_MS = 20;
-/** While the other threads have work waiting too, a thread keeps its own for so many looks: it may only be in a job like theirs. */
+/**
+ * If the other threads have waiting work too, a busy thread keeps its work for this many checks. It may just be in the middle of an
+ * ordinary job, as they are, and moving its work would gain nothing.
+ */
 const PATIENT_LOOKS = 50;
-/** Older ones are forgotten. Their events were committed long ago. */
+/** How many keys `#away` keeps. Older keys can be forgotten, because their events were committed long ago. */
 const AWAY_KEYS_MAX = 25_000;
 
 interface KeyWorker {
@@ -61,7 +64,10 @@ export class KeyThreads<Worker extends KeyWorker> {
     return still?.isBlocked === true && still.pulse === sent.table.pulse;
   }
 
-  /** Events are short, and are sent ahead of free slots. So only a blocked home moves them. */
+  /**
+   * An event stays on its key's home thread even if that has no free slot, because events are short. It moves only if that thread is
+   * blocked.
+   */
   forEvent(key: string): Worker | undefined {
     const home = this.#homeOf(key);
     const used = this.#inUseBy(key);
@@ -91,7 +97,7 @@ export class KeyThreads<Worker extends KeyWorker> {
     for (const key of [...this.#away.keys()].slice(0, -AWAY_KEYS_MAX)) this.#away.delete(key);
   }
 
-  /** Call it when work is sent. It looks until all work has started. */
+  /** Call this after you send work to a thread. It checks for blocked threads every `LOOK_MS`, until all work has started. */
   watch(): void {
     if (!this.#isClosed) this.#stopTimer ??= this.#options.startTimer(LOOK_MS, this.#look);
   }

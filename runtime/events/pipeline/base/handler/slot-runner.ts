@@ -324,7 +324,8 @@ export class SlotRunner implements HandlerRunner {
 
   #takeBack({ sent, thread }: Worker): void {
     this.tasks?.recall(sent);
-    // Any message changes the pulse of a thread that can read it.
+    // The content of this message does not matter. Reading it changes the thread's pulse, which tells us that the thread is no longer
+    // blocked.
     thread?.post({ type: 'concurrency', concurrency: this.#options.concurrency });
     this.#tell(sent.recall('unstarted'));
   }

@@ -12,7 +12,10 @@ import { preciseMs } from '../../../../kit/clock.ts';
 /** Tasks share a turn until they have taken this long together. */
 const TURN_MS = 1;
 const TURN_TASKS_MAX = 64;
-/** A request on a new connection needs several turns. So a task is followed by one more for each `ms` that it has taken. */
+/**
+ * An HTTP request on a new connection needs several turns of the event loop. So after a task, we wait one more turn for each 10 ms
+ * that the task took.
+ */
 const REST = { ms: 10, turnsMax: 8 };
 
 interface Start {
@@ -40,7 +43,10 @@ export class TaskBurst {
     else this.#reports.push(send);
   }
 
-  /** Node.js runs all promise callbacks between two immediates: first the task as far as it gets, then `#onStarted`. */
+  /**
+   * Plans two immediates for each task. Node.js runs all promise callbacks between them, so `#onStarted` runs once the task has ended
+   * or waits for I/O.
+   */
   #plan(): void {
     const wanted = this.#workedMs < TURN_MS ? Math.min(this.#queue.size, TURN_TASKS_MAX) : 0;
     for (; this.#planned < wanted; this.#planned += 1) {

@@ -210,7 +210,7 @@ export class KeyStates {
         this.#listenToCommits();
         this.#follow();
       };
-      // The mirror may lag behind other processes, and their earlier commits are no news.
+      // The mirror may lag behind other processes. Catch up first, so that their earlier commits are not reported as new.
       if (this.#store.isShared) this.#store.mirror.catchUp().then(add, () => observer.complete());
       else add();
       return () => {

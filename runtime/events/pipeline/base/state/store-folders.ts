@@ -65,7 +65,10 @@ function foldersOf(directory: string, pipeline: string): string[] {
   return names.filter((name) => name.replace(/@\d+$/, '') === pipeline).map((name) => join(directory, name));
 }
 
-/** Where names ignore case, the folder may be that of a pipeline whose name differs only so. */
+/**
+ * Whether the folder belongs to another pipeline, on a disk that ignores case. For example, `sendemail` would find the folder of
+ * `sendEmail`.
+ */
 function isOfTwin(folder: string): boolean {
   return fs.existsSync(folder) && !fs.readdirSync(dirname(folder)).includes(basename(folder));
 }

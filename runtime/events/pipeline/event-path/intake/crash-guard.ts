@@ -125,7 +125,10 @@ export class CrashGuard {
     return this.#solo !== null || this.#waiting?.status === 'queued';
   }
 
-  /** Whether an eager task may begin now. The first call records that, and `onChange` follows. */
+  /**
+   * Whether an eager task may begin now. That must be recorded in the znode first. So the first call starts that write and returns
+   * false, and `onChange` follows the write.
+   */
   admitsEagerTask(): boolean {
     if (this.isActive || this.#isStopping) return false;
     if (this.#eager !== 'no') return this.#eager === 'recorded';
@@ -260,7 +263,10 @@ export class CrashGuard {
     await this.#writes.settled();
   }
 
-  /** Not while a result is uncommitted, or an event that an earlier crash has left uncertain may still wait. */
+  /**
+   * Whether we may clear the znode's mark for eager tasks. It must stay while a result is uncommitted, and while an event may still
+   * wait whose task could have run before an earlier crash.
+   */
   async #mayForgetEager(): Promise<boolean> {
     const { scheduler } = this.#options;
     if (scheduler.out > 0) return false;

@@ -186,12 +186,15 @@ export class Intake {
     if (store.isShared) subscription.handovers?.holdBack?.(this.#loadBeforeJoining());
   }
 
-  /** A partition would wait for the load, while its present owner could run it. Never rejects. */
+  /**
+   * Loads the store before this process joins the group. Otherwise a partition would move here and wait for the load, although its
+   * present owner could keep running it. Never rejects.
+   */
   async #loadBeforeJoining(): Promise<void> {
     const { clock } = this.#options.seams;
     this.#isHeldBack = true;
     await new Promise<void>((resolve) => (this.#onStarted = resolve));
-    // Each read ends where the topic did at its beginning, and the other processes keep writing.
+    // Each pass reads only what was stored when it began, and the other processes keep writing. So repeat until a pass is short.
     for (let tries = 0, tookMs = Infinity; tookMs > CAUGHT_UP.withinMs && tries < CAUGHT_UP.tries; tries += 1) {
       const beganMs = clock.elapsedMs();
       await this.store.mirror.catchUp().catch(() => {}); // closed
@@ -381,7 +384,8 @@ export class Intake {
     const { fair, isCrowded } = this.scheduler;
     if (fair === null) return;
     const { hasTasks, fairness } = this.settings;
-    // Such a handler's events are quick, and its slow work waits in the store anyway. So only an urgent event is worth the writes.
+    // A handler with tasks gets through its events quickly, and its slow work waits in the store anyway. So moving its backlog to the
+    // store is worth the writes only if an urgent event may be behind that backlog.
     const isNeedless = hasTasks && fairness?.perTenant === null && !isCrowded && !this.subscription.mayHavePriority();
     if (isNeedless) fair.postponeShelving(elapsedMs);
     else fair.shelve(elapsedMs, this.#isShortOfCredits);

@@ -30,7 +30,10 @@ export const WITHDRAWALS: CommitPart = {
 export type IsWithdrawn = (delivery: Delivery) => boolean | undefined;
 
 /**
- * A handler with tasks hears the cancel in time, and needs the request to make sense of it. But a redrive comes after that cancel.
+ * Returns a check of whether a request's caller has withdrawn it.
+ *
+ * For a handler with tasks, only redriven requests are checked. Such a handler gets the cancel in time, and needs to see the request
+ * to understand the cancel. But a redriven request arrives after its cancel.
  * @param onLoaded  called when it is worth asking again
  */
 export function withdrawalCheck(

@@ -1,7 +1,9 @@
 /**
- * The tasks of this process's partitions whose calls run in another process (E357). It starts none of them, commits what their calls
- * write, and takes their ends as those of its own attempts. detached-calls.ts is the other side, and core/events/scheduling/call-note.ts has
- * the rules.
+ * Follows the tasks that this process owns, while their calls still run in another process (E357). That happens after a partition has
+ * moved here. We don't start such a task. We commit what its call writes, and treat the call's end like the end of one of our own
+ * attempts.
+ *
+ * detached-calls.ts is the other side, and core/events/scheduling/call-note.ts has the rules.
  */
 
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
@@ -23,7 +25,7 @@ import type { RunningCall } from './detached-calls.ts';
 import { commitNotes, type SharedNotesOptions } from './shared-notes.ts';
 import { recordsFor, type TaskRecords } from './task-records.ts';
 
-/** How often it looks whether the other processes are alive. */
+/** How often we check that the other processes are alive. */
 const LOOK_MS = 1000;
 
 interface AwaitedOptions extends SharedNotesOptions {
@@ -34,7 +36,7 @@ interface AwaitedOptions extends SharedNotesOptions {
   /** See `CallFacts`. */
   readonly isBusy: (ref: string) => boolean;
   readonly onEnd: (task: StoredTask, ended: CallEnd) => void;
-  /** `has` no longer holds for the task. */
+  /** Called when we stop waiting for the task's call in the other process. */
   readonly onFree: (task: StoredTask) => void;
 }
 
@@ -51,7 +53,10 @@ export class AwaitedCalls {
   readonly #options: AwaitedOptions;
   readonly #causes: CauseLog;
   readonly #byRef = new Map<string, RunningCall>();
-  /** Refs: the notes to look at now, those to look at from time to time, and those that a commit is changing. */
+  /**
+   * Sets of task refs. `#changed` has the notes to check now, `#open` those to check every `LOOK_MS`, and `#committing` those that a
+   * commit is changing.
+   */
   readonly #changed = new Set<string>();
   readonly #open = new Set<string>();
   readonly #committing = new Set<string>();
@@ -123,7 +128,8 @@ export class AwaitedCalls {
     if (step === 'write' && note.stage.type === 'write') this.#write(found, task, note.stage.write);
     if (step !== 'conclude' || note.stage.type !== 'ended') return;
     onEnd(task, note.stage);
-    // Any other end changes the task, which makes the note outdated. Until that is committed, the next owner may need it.
+    // These two ends leave the task as it is, so we remove the note ourselves. Any other end changes the task, which makes the note
+    // outdated. Until that change is committed, the note must stay, because the next owner may need it.
     if (note.stage.end.type === 'interrupted' || note.stage.end.type === 'crashed') this.#commit(found, null, home);
   }
 

@@ -1,8 +1,9 @@
 /**
- * The calls that keep running in this process after their partition has moved (E357). Only a partition's owner may change a task, so
- * they send their writes and their ends there, in notes (core/events/scheduling/call-note.ts). awaited-calls.ts is the other side.
+ * Looks after the calls that keep running in this process after their partition has moved (E357). Only a partition's owner may change
+ * a task. So these calls send their writes and their ends to the new owner, in notes (core/events/scheduling/call-note.ts).
+ * awaited-calls.ts is the owner's side.
  *
- * A call stays detached until it ends, also if its partition comes back. This process then plays both sides.
+ * A call stays detached until it ends, even if its partition comes back. This process then plays both sides.
  */
 
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
@@ -21,9 +22,9 @@ import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { commitNotes, type SharedNotesOptions } from './shared-notes.ts';
 import type { TaskRecords } from './task-records.ts';
 
-/** How often it renews its sign of life, and reads the store for cancels. */
+/** How often this process renews the note that shows that it is alive, and checks the store for cancels. */
 const LOOK_MS = 1000;
-/** How long the sign of life outlives its process. */
+/** How long that note stays valid without a renewal. */
 const SIGN_MS = 10_000;
 
 export interface RunningCall {
@@ -32,7 +33,7 @@ export interface RunningCall {
 }
 
 interface Detached extends RunningCall {
-  /** Its turns at the note. */
+  /** Makes the call's changes to its note run one after another. */
   readonly turns: SerialQueue;
   /** `announcing`: its first note is not committed. `lost`: the owner has removed the note. */
   status: 'announcing' | 'running' | 'lost';
@@ -45,7 +46,7 @@ interface DetachedOptions extends SharedNotesOptions {
   readonly records: TaskRecords;
   /** Gets the committed task of a call; null once the owner no longer waits for the call. */
   readonly onStored: (ref: string, task: StoredTask | null) => void;
-  /** `has` no longer holds for the task. */
+  /** Called when the call has ended, and is no longer detached. */
   readonly onEnded: (task: StoredTask) => void;
 }
 
@@ -66,7 +67,7 @@ export class DetachedCalls {
     return this.#byRef.size;
   }
 
-  /** Until its end is committed. */
+  /** Whether the task has a detached call. That stays true until the call's end is committed. */
   has(ref: string): boolean {
     return this.#byRef.has(ref);
   }
@@ -102,13 +103,17 @@ export class DetachedCalls {
     });
   }
 
-  /** Also for a call that was not detached, but whose partition may have been taken away. @param ended  null only removes the note */
+  /**
+   * Reports a call's end to the owner. Also use it for a call that was never detached, if its partition may have been taken away.
+   * @param ended  with null, the note is only removed
+   */
   end(running: RunningCall, ended: CallEnd | null): void {
     const call = this.#byRef.get(running.task.ref) ?? this.#add(running, 'running');
     const { ref, home } = call.task;
     call.hasEnded = true;
     void call.turns.run(async () => {
-      // The owner may have removed the note. If this store read that only after its own write, it would lose the write.
+      // The owner may have removed the note, so catch up first. If our store saw that removal only after our own write, it would lose
+      // the write.
       await this.#options.intake.store.mirror.catchUp().catch(() => {}); // closed
       if (ended !== null) await this.#commit([this.#noteOf(call, ended)]);
       else if (call.status !== 'lost') await this.#commit([callRecord(ref, home, null)]);
@@ -150,7 +155,7 @@ export class DetachedCalls {
     this.#options.onStored(call.task.ref, null);
   }
 
-  /** Its commit makes this process read the store too. */
+  /** Renews the sign of life. That commit also makes this process read the store, where it finds cancels. */
   async #renew(): Promise<void> {
     this.#isRenewing = true;
     await commitNotes(this.#options, [this.#signOfLife()]);
@@ -170,7 +175,7 @@ export class DetachedCalls {
     return this.#sign;
   }
 
-  /** One for all calls. The owner of partition 0 removes the note once it has expired. */
+  /** All calls of this process share one sign of life. The owner of partition 0 removes that note once it has expired. */
   #signOfLife(): StoreRecord {
     // In wall time, because other processes read it.
     const nowMs = this.#options.seams.clock.now();

@@ -15,20 +15,23 @@ import type { Seams } from '../../../shared/seams.ts';
 import { addressOf, type Commit, type CommitPart, type HeldCommits } from '../../event-path/commit/commit.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
 
-/** How long a call may run before its task is stored. With more slots, each call waits longer for the thread. */
+/**
+ * How long a call may run before we store its task after all. The time grows with the slots, because each call then waits longer for
+ * the thread.
+ */
 const HOLD_MS = { min: 25, perSlot: 1, max: 250 };
 /**
- * Held starts keep their credits, so they may wait for slots only while that is about as fast as storing them. Each task that begins
- * lets them wait this much longer, up to `HOLD_MS.max` ahead.
+ * A held start still uses one of the pipeline's credits. So held starts may wait for a slot only while slots become free quickly, and
+ * are stored otherwise. Each task that begins extends their wait by this much, to at most `HOLD_MS.max` from now.
  */
 const WAIT_MS_PER_TASK = 2;
-/** Behind more stored tasks than this, a start does not wait. */
+/** If more stored tasks than this are waiting, a held start is stored at once. */
 const STORED_MAX = 4096;
 
 interface HeldStart {
   readonly commit: Commit;
   readonly task: StoredTask;
-  /** Once it has begun: the elapsed time at which it is stored, if its call still runs. */
+  /** Set when the task begins. If its call still runs at this elapsed time, the task is stored. */
   untilMs: number;
 }
 
@@ -53,12 +56,15 @@ export class EagerStarts implements CommitPart {
   /** By key, the oldest first. */
   readonly #waiting = new Map<string, HeldStart>();
   readonly #begun = new Map<string, HeldStart>();
-  /** Results on their way to the store: those whose tasks have begun, and those with tasks that no search finds yet. */
+  /**
+   * Results that are being committed. The tasks of `#storedBegun` have begun. Those of `#storedWaiting` have not, and a search of the
+   * store does not find them yet.
+   */
   readonly #storedBegun = new Map<Commit, StoredTask>();
   readonly #storedWaiting = new Set<Commit>();
   /** The elapsed time until which starts may wait for a slot. */
   #waitUntilMs = 0;
-  /** The store is about to lack a task that has begun, because its result was refused or discarded. */
+  /** Called if a task has begun, but will never be stored, because the result that started it was refused or discarded. */
   onUndoneTask: (task: StoredTask) => void = () => {};
 
   constructor(options: EagerStartsOptions) {
@@ -94,32 +100,39 @@ export class EagerStarts implements CommitPart {
     return true;
   }
 
-  /** Null unless the result starts one eager task, and has no effect that the task could miss or that others could refuse. */
+  /**
+   * Returns the task that may begin before this commit, or null. The result must start exactly one task, an eager one. It must have no
+   * other effect that the task could miss, or that could make the commit fail: no znodes, events or entries.
+   */
   #eagerTaskOf(commit: Commit): StoredTask | null {
     const { intake, records, seams } = this.#options;
     const { tasks = [], znodes, events: emitted, entries } = commit.result;
     const [change, event] = [tasks[0], commit.events[0]];
     if (tasks.length !== 1 || !change?.isEager || change.task === null || commit.type !== 'handled') return null;
     if (znodes?.length || emitted?.length || entries !== undefined) return null;
-    // Only an event comes again after a crash, and says that its task may have run.
+    // Only a published event qualifies: after a crash it is delivered again, marked as one whose task may have run.
     if (!event?.kind.isPublished || event.delivery.isUncertain || event.status !== 'committing') return null;
-    // A process that has lost a partition learns that from its commit. In a test topology, no hold would end by itself.
+    // Beside other processes, only the commit shows whether we still own the partition. On a virtual clock, a hold would never end by
+    // itself.
     if (intake.store.isShared || (seams.clock.isVirtual && !seams.holdsCommits)) return null;
     const task = records.firstTask(addressOf(commit.events), change.name, change.task);
-    // Otherwise it may abort an earlier task of its name, which must not start meanwhile.
+    // The task must be its key's first with this name. A later one may abort an earlier task, which must not start meanwhile.
     const isFirst = () => intake.scheduler.isAlone(event) && records.lastRefOf(task.key, task.name) === undefined;
     if (intake.store.mirror.attempt(isFirst) !== true) return null;
     return this.#waiting.size === 0 || !needsSorting(task, intake) ? task : null;
   }
 
-  /** The waiting task that goes next; null if a stored one does. @param stored  the first of those that may start */
+  /**
+   * Returns the held task that goes next, or null if a stored task goes first.
+   * @param stored  the first stored task that may start
+   */
   next(stored: ReadyEntry | null): StoredTask | null {
     const task = this.#firstWaiting;
     if (stored === null || task === null) return task;
     return this.#options.intake.settings.fairness?.perTenant || stored.at < rankOf(task) ? null : task;
   }
 
-  /** Whether its key still has no other event, which might replace or cancel it. */
+  /** Whether the task's key still has no other event. Such an event might replace or cancel the task. */
   isAlone({ key }: StoredTask): boolean {
     const event = this.#waiting.get(key)?.commit.events[0];
     return event !== undefined && this.#options.intake.scheduler.isAlone(event);
@@ -153,7 +166,7 @@ export class EagerStarts implements CommitPart {
         this.nextMs = Math.min(this.nextMs, untilMs);
         return;
       }
-      // An outcome has a hold of its own.
+      // If the call has ended, its outcome has its own time limit, so we leave the start held.
       if (this.#options.isRunning(task.ref)) this.store(task.key);
     }
   }
@@ -211,7 +224,7 @@ export class EagerStarts implements CommitPart {
   }
 }
 
-/** Held starts wait first come, first served. Only the store sorts tasks by tenant and priority. */
+/** Held starts wait in the order of their arrival. Only the store sorts tasks by tenant and priority, so such tasks must wait there. */
 function needsSorting({ lineage }: StoredTask, { settings }: TaskIntake): boolean {
   return lineage.priority !== undefined || Boolean(settings.fairness?.perTenant);
 }

@@ -1,4 +1,7 @@
-/** Commits notes that another process waits for. A znode changes with them, which makes all processes read the store. */
+/**
+ * Commits notes that another process waits for. The commit also changes a znode that all processes watch, so they read the store at
+ * once.
+ */
 
 import type { StoreRecord } from '../../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../../shared/seams.ts';

@@ -445,8 +445,10 @@ export class TaskAttempts {
   }
 
   /**
-   * Sends the end of a detached call to the partition's owner. The same goes after a long block of this thread: the partition may have
-   * been taken away meanwhile, and each next owner would be blocked in turn (E358).
+   * Sends the end of a detached call to the partition's owner.
+   *
+   * We also do that if this thread was blocked for long, because the partition may have been taken away meanwhile. If the new owner
+   * did not learn of the end, it would run the task again, and be blocked in turn (E358).
    */
   #tellOwner(attempt: Attempt, ended: CallEnd): void {
     const { intake, detached, blocks, seams } = this.#options;

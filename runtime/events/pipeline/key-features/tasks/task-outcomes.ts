@@ -34,7 +34,10 @@ const AGAIN_MS = 1000;
 const HELD_MAX = 1024;
 const USEFUL_BYTES = 32 << 20;
 const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
-/** While so many wait for `onTask`, no task starts. Otherwise instant tasks would outrun them, and each would need a commit of its own. */
+/**
+ * No task starts while this many outcomes wait for `onTask`. Otherwise instant tasks would end faster than their outcomes are handled,
+ * and each outcome would need its own commit.
+ */
 const BEHIND_MAX = 32;
 
 interface Held extends EndedTask<StoredTask> {
@@ -185,7 +188,7 @@ export class TaskOutcomes implements CommitPart {
 
   onCommitted(commit: Commit): void {
     const taken = this.#endTaking(commit);
-    // A task that has begun and ended in one transaction leaves no record to say so.
+    // An eager task that began and ended within one transaction was never stored. So no removal of its record tells us to forget it.
     if (taken !== null && this.#held.get(taken.ref)?.task.id === taken.id) this.forget(taken.ref);
   }
 

@@ -257,7 +257,8 @@ export class TaskRecords implements CommitPart {
     this.#lastRefs.set(draft, lastRefs.set(range.from, added.ref));
     if (imported !== undefined) return this.#import(added, imported, draft);
     if (resumes) this.streams.resume(added, draft);
-    // Without a load, it counts as left over: its next start is recorded, so that a crash counts.
+    // An earlier crash may have been this eager task's fault. With an empty `load`, the task counts as left over from that crash. So
+    // its next start is recorded, and another crash counts against it.
     draft.create(noteOf(isEager && isUncertain ? { ...added, isUncertain, load: '' } : added));
   }
 

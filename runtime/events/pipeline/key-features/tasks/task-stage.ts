@@ -1,4 +1,7 @@
-/** How far a task has come. A task's start is not stored, so only the process that has its partition can tell. */
+/**
+ * Finds out how far a task has come. The start of an attempt is not stored, so only the process that owns the task's partition can
+ * tell.
+ */
 
 import { isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
 import { firstRef, refRange } from '../../../../../core/events/tasks/task-record.ts';
@@ -6,7 +9,10 @@ import type { TaskStage } from '../../../../../core/hooks/key-access.ts';
 import type { TaskIntake } from './task-records.ts';
 import type { Tasks } from './tasks.ts';
 
-/** Of the key's latest task of this name. One that is not committed yet is `waiting`, unless it is eager and has begun. */
+/**
+ * Returns the stage of the key's latest task with this name. A task that is not committed yet is `waiting`, unless it is eager and has
+ * begun.
+ */
 export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: string, name: string): TaskStage {
   const task = intake.store.mirror.read((records) => {
     const [ref] = records.noteNames({ ...refRange(key, name), limit: 1, reverse: true });

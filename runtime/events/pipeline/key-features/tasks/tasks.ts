@@ -184,7 +184,7 @@ export class Tasks implements LeavingTasks {
       onEnd: (task, ended) => this.attempts.takeEnd(task, ended),
       onFree: (task) => {
         onFree(task);
-        // The queue has passed over the key's other tasks.
+        // While that call ran elsewhere, the queue skipped the key's other tasks. Make it search the store again.
         if (this.queue.limitsKeys) this.#loads = null;
       },
     });
@@ -362,7 +362,8 @@ export class Tasks implements LeavingTasks {
 
   #followBars(): void {
     const { bars, intake } = this.#options;
-    // A task with a slot may wait for its thread for long, behind tasks that block it.
+    // A task that has a slot may not have begun, because other tasks block its thread. If its key has a cancel by now, take the task
+    // back.
     const barred = new Set([...bars.changed].filter((key) => this.queue.hasSlot(key) && bars.hasFound(key)));
     for (const key of barred) this.eager.store(key);
     if (barred.size > 0) this.attempts.recall((key) => barred.has(key));

@@ -9,7 +9,7 @@ import { UnreadIndex } from '../../../../../core/events/scheduling/unread-index.
 import type { ScannedEvents } from '../../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 
-/** Each call scans the events beyond these again. */
+/** How many events the index holds. Events beyond that are scanned again for each call. */
 const INDEXED_MAX = 1_000_000;
 
 export type ScannedEvent = ScannedEvents['events'][number];
@@ -32,7 +32,7 @@ export class LookAhead {
   readonly #index = new UnreadIndex();
   readonly #scans = new SerialQueue();
   readonly #fetches = new SerialQueue();
-  /** The offsets from which events matter, up to which the index has them, and up to which they are scanned. */
+  /** Three offsets. Events before `#from` no longer matter, the index ends at `#indexedTo`, and the scans have reached `#scannedTo`. */
   #from = 0;
   #indexedTo = 0;
   #scannedTo = 0;
@@ -105,7 +105,7 @@ export class LookAhead {
     if (this.#nextFetch === null) {
       const wanted = new Set<number>();
       const found = this.#fetches.run(async () => {
-        // The callers of one scan all come within this turn.
+        // Wait one turn of the event loop, so that the callers of one scan can share this read.
         await nextTurn();
         this.#nextFetch = null;
         return await this.#read(wanted);

@@ -1,11 +1,13 @@
 /**
- * Keeps a key's tasks from starting while an event that may abort them is stored and not handled, such as a cancel behind a backlog (E401).
- * The handler's view says which events those are. An unread one is found in three ways:
+ * Keeps a key's tasks from starting while a cancel for them is stored but not yet handled, as behind a backlog (E401). Such a key is
+ * "barred". The handler's view says which events count as cancels.
  *
- *     it was stored                    it is found by
- *     before its partition arrived     a scan, during which no task starts
- *     through this process             a scan, during which its key is barred. That begins before its `publish` resolves
- *     through another process          a scan that the other process asks for, when it reads the key
+ * If the pipeline has not read the cancel yet, a scan of the topic finds it:
+ *
+ *     the cancel was stored            the scan
+ *     before its partition arrived     runs when the partition arrives. No task starts meanwhile
+ *     through this process             begins before the cancel's `publish` resolves. Its key is barred meanwhile
+ *     through another process          runs when that process asks for it, which it does when it reads the key
  */
 
 import type { Delivery } from '../../../../../core/events/contracts.ts';
@@ -19,7 +21,7 @@ import { UnhandledEvents } from './unhandled-events.ts';
 
 /** An event can vanish before it is read, so barred keys are checked again this often. */
 const SWEEP_MS = 1000;
-/** A read finds the events of further keys by its own scan. */
+/** How many keys `#untold` remembers. If a key is dropped from there, a read still finds its cancel through the read's own scan. */
 const UNTOLD_MAX = 10_000;
 /** After this time, the log says why no task starts. */
 const SLOW_SCAN_MS = 3000;
@@ -39,9 +41,9 @@ export class TaskBars {
   /** Keys that may have become barred or free. `Tasks` takes them, because its queue remembers the next task of a key. */
   readonly changed = new Set<string>();
   readonly #options: TaskBarsOptions;
-  /** By key: its last such event that a scan has found. */
+  /** By key: the last cancel that a scan has found. */
   readonly #unread = new Map<string, Pick<Delivery, 'partition' | 'offset'>>();
-  /** By key: the last scan that looks for such an event. */
+  /** By key: the latest scan for a cancel, while that scan is running. */
   readonly #lookups = new Map<string, Promise<void>>();
   /** The keys for which `has` has returned true. */
   readonly #barred = new Set<string>();
@@ -68,7 +70,10 @@ export class TaskBars {
     return stopsTasks !== undefined && (this.#loadScans > 0 || this.#loads !== intake.loads);
   }
 
-  /** Whether the key's tasks have to wait. If so, it comes to `changed` later. Call it inside a step of the store. */
+  /**
+   * Whether the key's tasks have to wait. If so, the key is added to `changed` when that may be over. Call it inside a step of the
+   * store.
+   */
   has(key: string): boolean {
     if (this.#options.stopsTasks === undefined) return false;
     const isBarred = this.#lookups.has(key) || this.hasFound(key);
@@ -76,7 +81,7 @@ export class TaskBars {
     return isBarred;
   }
 
-  /** Whether the key certainly has such an event. Call it inside a step of the store. */
+  /** Whether the key certainly has an unhandled cancel. Call it inside a step of the store. */
   hasFound(key: string): boolean {
     const { stopsTasks } = this.#options;
     if (stopsTasks === undefined) return false;
@@ -124,7 +129,10 @@ export class TaskBars {
     if (this.#untold.size > UNTOLD_MAX) this.#untold.delete(this.#untold.values().next().value ?? key);
   }
 
-  /** Whether this process has stored such an event for another process's key, which may not know of it. It says so once. */
+  /**
+   * Whether this process has stored a cancel for a key of another process, which may not know of it yet. Returns true only once for
+   * each time.
+   */
   takeUntold(key: string): boolean {
     return this.#untold.delete(key);
   }

@@ -25,7 +25,7 @@ import type { Seams } from '../../../shared/seams.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { LookAhead, type ScannedEvent } from './look-ahead.ts';
 
-/** A read sees so many of a key's events in each of the three places. */
+/** A read sees at most this many of a key's events in each place: the queue, the store and the topic. */
 const EVENTS_MAX = 10_000;
 /** With more events than this in the way, a key's next event may wait for long. */
 const BEHIND_FROM = 1000;

@@ -34,7 +34,7 @@ const STAGES_MAX = 1000;
 
 export type KeyStage = readonly [key: string, task: string, stage: TaskStage];
 
-/** What `ownStages` returns in the other processes. Absent if there are none. */
+/** Calls `ownStages` in the other processes. Undefined if there are no other processes. */
 export type OtherStages = ((key: string | null) => Promise<readonly KeyStage[]>) | undefined;
 
 export interface Waited {
@@ -197,7 +197,8 @@ export class Peeks {
   async #readIn<Result>(sink: Sink, probe: Probe, use: (key: CurrentKey) => Result) {
     const { key } = probe;
     const { unhandled } = sink.bars;
-    // First, because the scan below may take longer than the caller of a cancel waits.
+    // If we have stored a cancel for another process's key, tell that process first. The scan below may take longer than the cancel's
+    // caller waits.
     const told = sink.bars.takeUntold(key) ? await this.#others?.(key) : undefined;
     if (probe.scanned?.sink !== sink) {
       const read = await unhandled.readNow(key, (unread, records, events) => {
@@ -270,7 +271,10 @@ export class Peeks {
     throw new RangeError(`pipeline ${this.#config.name} has no view with read: its handler is not a job or a workflow`);
   }
 
-  /** `next` resolves once the key may have changed since it last did, or with false after `end`. */
+  /**
+   * Follows a key's changes. `next` resolves once the key may have changed since the previous `next`. After `end`, it resolves with
+   * false.
+   */
   #changesOf(probe: Probe) {
     const { startTimer = systemTimer } = this.#running.services.seams;
     const due = { isChanged: false, isOver: false, errors: [] as unknown[], wake: (): void => {} };

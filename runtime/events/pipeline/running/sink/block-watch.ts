@@ -13,7 +13,7 @@ const LATE_MS = 250;
 /** Blocks are reported once those that ended within `STALL_MS` add up to this. */
 const REPORTED_MS = 3000;
 const LOG_AGAIN_MS = 60_000;
-/** A block of this length can end a session with the ensemble or a broker. The process learns of that within the second time. */
+/** A block of `ms` can end a session with the ensemble or a broker. The process learns of that within `noticedWithinMs`. */
 const LONG = { ms: 4000, noticedWithinMs: 60_000 };
 const EFFECT = 'so events, timers and commits had to wait';
 const FILE = '`file: import.meta.url`';

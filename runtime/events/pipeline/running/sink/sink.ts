@@ -511,7 +511,10 @@ export class Sink implements IntakeReader {
     this.onChange();
   }
 
-  /** Tells bars and readers when a key's events come and go, which no record shows. */
+  /**
+   * Tells the task bars and the readers of a key when its events arrive and finish. They cannot learn that from the store, because it
+   * changes no record.
+   */
   #followKeys(): void {
     const { topic, store } = this.intake;
     const onPublished = (events: readonly CloudEvent[]): void => {
