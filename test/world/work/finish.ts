@@ -5,7 +5,7 @@
 
 import { pipelinesOf, type Shop, VERSION_MAX } from '../app/program.ts';
 import { SCHEDULE_MS } from '../app/runs.ts';
-import { acknowledged, type Line, possible, type RunViews, type Survey } from '../auditor/history.ts';
+import { acknowledged, type Line, possible, type Run, type RunViews, type Survey } from '../auditor/history.ts';
 import { Violation } from '../contracts.ts';
 import { consume } from './consumer.ts';
 import { all, awaitEnding, fieldsOf, getRun, listRuns, readLines } from './reads.ts';
@@ -91,6 +91,11 @@ export function retryStuck(shop: Shop, pipeline: string): Promise<number> {
   return shop.runs(pipeline).retry({ phase: pipeline === 'order' || pipeline === 'shipping' ? 'held' : 'failed' });
 }
 
+/** A run that older code has held continues by itself, within five minutes. */
+function isAtRest({ phase, error = '' }: Run): boolean {
+  return phase === 'held' ? !error.includes('and the code has') : ['done', 'failed', 'cancelled'].includes(phase);
+}
+
 /** What `status` and `list` show as waiting or running. */
 async function unfinishedIn(shop: Shop, pipeline: string): Promise<string[]> {
   const { work, timers, tasks, stall } = await shop.app.statusOf(shop.nameOf(pipeline));
@@ -106,9 +111,7 @@ async function unfinishedIn(shop: Shop, pipeline: string): Promise<string[]> {
   const runs = isHandler ? [] : await listRuns(shop, pipeline);
   return [
     ...(counts.some(Boolean) || stall ? [`${pipeline} has ${JSON.stringify({ work, timers, tasks, stall })}`] : []),
-    ...runs
-      .filter(({ phase }) => !['held', 'done', 'failed', 'cancelled'].includes(phase))
-      .map(({ key, phase }) => `${pipeline} ${key} is ${phase}`),
+    ...runs.filter((run) => !isAtRest(run)).map(({ key, phase }) => `${pipeline} ${key} is ${phase}`),
   ];
 }
 
