@@ -77,4 +77,15 @@ t('the list is newest first, and a change of all covers only the runs that it ha
   assert.equal(airline.refunded.sort(), ['acme/1', 'acme/2']);
 });
 
+t('a paused pipeline stores a cancel, and the page says so', async () => {
+  airline.isUp = false;
+  await hold(served.runtime, ['paused/1']);
+  await served.runtime.pause('trips');
+  const page = await looking.at(`${served.address}#/runs?pipeline=trips&status=held`);
+  await confirm(page, 'Cancel run');
+  await page.getByText('The pipeline is paused, so the cancel is stored.').waitFor();
+  await served.runtime.resume('trips');
+  await page.getByRole('link', { name: 'Cancelled 4' }).waitFor();
+});
+
 t.run();

@@ -1,7 +1,7 @@
 /** `runsOf` beside other features: shared topics, renames, restarts and schemas. */
 
 import { fields, number } from '../../../../core/hooks/index.ts';
-import { defineJob, defineWorkflow, runsOf } from '../../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, retryRun, runsOf, type WorkflowRun } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
@@ -148,6 +148,22 @@ t('a stream waits for its run, and completes when its key is erased', async () =
   assert.ok(isOpen);
   await topology.erase('k');
   await ended;
+});
+
+t("retryRun reaches a job although its pipeline's filter lets only starts through", async () => {
+  let attempts = 0;
+  const run = () => (++attempts === 1 ? Promise.reject(new Error('down')) : 'sent');
+  const use = defineJob({ name: 'news', retry: { attempts: 1 }, run });
+  const operators = [{ use: 'filter', options: { where: { part: 'data', above: 0 } } }];
+  topology = await testTopology({
+    propagator: 'log',
+    pipelines: [{ name: 'news', topic: 'news', operators, handler: { use, order: 'key' } }],
+  });
+  await topology.publish('news', { type: 'start', partitionkey: 'k', data: 1 });
+  await topology.advance(MINUTE);
+  await retryRun(topology, 'news', 'k');
+  await topology.advance(MINUTE);
+  assert.is((await topology.stateOf<WorkflowRun>('news', 'k'))?.result, 'sent');
 });
 
 t.run();
