@@ -58,10 +58,14 @@ export function isCommand({ type }: CloudEvent): boolean {
 }
 
 /**
- * Every workflow of a topic gets each command. A request is for the one that replies. A published cancel names its pipeline in `to`.
- * A process that knows the pipeline's former name adds that. With a worker of an earlier release, and from a handle of one, a request
- * follows the cancel. It has the name in `unless`, so it acts only if the worker does not know the name, as during a rename.
- * A parent's cancel is for all of them, as its start was.
+ * Whether a command is meant for this pipeline. Several workflows may read one topic, and each of them gets every command.
+ *
+ *     a published command   is for the pipeline in its `to`, which may also give that pipeline's former name
+ *     a request             is for the pipeline that replies, except if that pipeline is named in its `unless`
+ *     a parent's cancel     is for all of them, as the parent's start was
+ *
+ * If the worker or the handle is of an earlier release, a request follows each published cancel. Its `unless` keeps the two from both
+ * acting. So that request acts only if the worker does not know the name, as during a rename.
  */
 export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
   if (isOwned(event)) return true;

@@ -36,7 +36,7 @@ export function noticeTo(to: string, whyHeld: string | undefined): LaterReply {
   return { to, error: Object.assign(new RequestError('dead-letter', message), { cause }) };
 }
 
-/** For a parent whose child was erased, or has never begun. */
+/** The reply to a parent whose child was erased, or has never begun. */
 export function noChild(to: string | null): LaterReply {
   return { to, error: new RequestError('cancelled', 'its key has no such run') };
 }

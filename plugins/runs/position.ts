@@ -5,7 +5,7 @@ import { hasEnded, labelOf, type RunPhase, type StepRecord, type WorkflowRun } f
 
 /** Begins the name of an undo in `steps`. */
 export const UNDO_OF = 'the undo of ';
-/** The message of workflow/replay/fit.ts that has such advice. */
+/** Matches the message of workflow/replay/fit.ts that advises a retry with a version. */
 const VERSION_ADVICE = /^the code .*, retry it with version (\d+)$/;
 const NAMES_MAX = 20;
 export const ERROR_CHARS_MAX = 300;
@@ -42,8 +42,8 @@ export function positionOf(run: WorkflowRun | undefined): RunPosition | undefine
 }
 
 /**
- * An error without what is particular to its run, so that the runs with one cause form one group. That is a guess, and only serves to
- * find runs. Short numbers stay, because they are often a status code.
+ * Removes from an error's message what is particular to its run, such as the key, so that runs with the same cause form one group.
+ * That is a guess, and only helps you find runs. Short numbers stay, because they are often a status code.
  */
 export function causeOf(error: string, key: string): string {
   const word = new RegExp(`(?<![\\w-])${key.slice(0, ERROR_CHARS_MAX).replace(/\W/g, '\\$&')}(?![\\w-])`, 'g');

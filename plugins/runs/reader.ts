@@ -147,7 +147,8 @@ function changesSince(reader: RunReader, current: CurrentKey, since: Progress): 
   const replaced = isNew ? entries.list<RunOutcome>({ prefix: OUTCOME_PREFIX }).map(({ value }) => value) : [];
   const isNews = (one: RunOutcome): boolean =>
     one.run === since.number ? one.status !== since.phase : one.run > since.number;
-  // A refused start hides the run before it, whose end is no news.
+  // While a refused start is shown, it hides the key's previous run. That run ended earlier, so we must not report its end as a
+  // change.
   const ended = (since.number < 0 && since.phase !== undefined ? [] : replaced)
     .filter(isNews)
     .sort((a, b) => a.run - b.run);

@@ -29,7 +29,7 @@ export function showsRefusal({ refusedAtMs, status }: Refusal): boolean {
   return refusedAtMs !== undefined && status !== 'running' && status !== 'failed';
 }
 
-/** Recognizes it in what `stateOf` returns. Every real run has an `id`. */
+/** Whether a value from `stateOf` shows a refused start, and no run. Every real run has an `id`. */
 export function isShownRefusal({ status, id }: { readonly status?: unknown; readonly id?: unknown }): boolean {
   return status === 'failed' && id === undefined;
 }

@@ -7,7 +7,7 @@ import type { WorkflowRun } from './run-state.ts';
 
 /** The commands that a run takes now. */
 export interface RunActions {
-  /** It is held or waits for a redrive, or has failed as a job or without a `version`. */
+  /** True for a run that is held or waits for a redrive, for a failed job, and for a failed run without a `version`. */
   readonly canRetry: boolean;
   readonly canCancel: boolean;
   /** It is open, and may be in its undo already. */
@@ -23,7 +23,7 @@ export interface RunRow extends RunActions {
   readonly waitsFor: string | null;
   readonly error: string | null;
   readonly stack: string | null;
-  /** It needs attention. A run in which `run` itself has thrown a NonRetryableError does not. */
+  /** Whether somebody should look at the run. False if `run` itself has thrown a NonRetryableError, because it then failed on purpose. */
   readonly hasProblem: boolean;
   readonly isJob?: true | undefined;
 }

@@ -385,7 +385,10 @@ function check(method: string, options: unknown, known: readonly string[]): void
   if (fault !== null) throw new TypeError(`${method} ${fault}`);
 }
 
-/** Checks a cancel's `undo`, and clears it for `check`, which knows it as a step's function. */
+/**
+ * Checks a cancel's option `undo`, which is a boolean, and then removes it. `check` knows `undo` only as a step's function, and would
+ * refuse it.
+ */
 function withoutUndo<Options extends CancelOptions>(options: Options): Options {
   if (options?.undo === undefined) return options;
   if (typeof options.undo !== 'boolean') throw new TypeError('cancel needs true or false for undo');
@@ -407,7 +410,7 @@ function checkSelection(method: string, which: RunSelection, more: readonly stri
 
 let lastKeyTime = 0;
 
-/** It has no slash, which would make it a tenant's. */
+/** Returns a new key for a run. The key has no slash, because the part before a slash would count as a tenant. */
 function newKey(): string {
   lastKeyTime = Math.max(lastKeyTime + 1, 1000 * Date.now());
   return `${lastKeyTime.toString(36).padStart(11, '0')}-${randomUUID().slice(-12)}`;

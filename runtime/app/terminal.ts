@@ -1,6 +1,6 @@
 /**
- * What signals from a terminal mean. A SIGHUP says that it was closed, or else asks for a reload. A process without a terminal (a
- * service, or one started with nohup) gets only the second kind.
+ * Interprets signals from a terminal. A SIGHUP means either that the terminal was closed, or that somebody asks for a reload. For a
+ * process without a terminal, such as a service or one started with nohup, it always asks for a reload.
  */
 
 import { closeSync } from 'node:fs';

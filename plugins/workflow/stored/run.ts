@@ -135,7 +135,10 @@ export interface StoredStep extends StepRecord, TaskOwner {
   lastAttempt?: number;
   /** The run's `retries` when this step used up its attempts. Raising `retries` thus releases all held steps in one write. */
   heldIn?: number | undefined;
-  /** Its place among the outcomes when it was first held. Each replay frees its slot in a `map` there. */
+  /**
+   * The step's position among the run's outcomes when it was first held. In a `map`, each replay frees the step's slot at that same
+   * point.
+   */
   heldAt?: number;
   /** While it is held, it is tried again at this interval. */
   thenEveryMs?: number | undefined;
@@ -210,7 +213,7 @@ interface Extras {
 export interface TaskData {
   /** See `idOf`. */
   readonly step: string;
-  /** Tells it from the tasks of a deleted or repaired run. */
+  /** Identifies the task, so that we cannot mistake it for a task of a run that was deleted or repaired. */
   readonly ref: string;
   /** For the request to a child: what a cancel needs once the run is gone. */
   readonly child?: ChildAddress | undefined;
@@ -542,7 +545,7 @@ function intervalText(thenEveryMs: number | undefined): string {
   return `. It is tried again every ${thenEveryMs / ms} ${unit} (thenEveryMs)`;
 }
 
-/** Readers of a stream see it, so the usual step's task has just its name. */
+/** The name of a step's task. Readers of the run's stream see that name, so an ordinary step's task has just the step's name. */
 export function taskNameOf({ kind, name, nth, undo }: StepRecord): string {
   const isPlain = kind === undefined && nth === undefined && undo === undefined && !name.includes('#');
   return isPlain ? name : `${name}#${undo === undefined ? (kind ?? 'step') : `undo${kind ?? ''}`}${nth ?? 1}`;

@@ -34,7 +34,7 @@ let stoppingSinceMs: number | null = null;
 
 /** @returns a function that stops listening */
 export function onStopSignal(listener: Listener): () => void {
-  // First, so that it still sees the listeners that were added with `once`.
+  // Our listener goes first. Node.js removes a listener that was added with `once` when it fires, and we must still count it.
   if (listeners.size === 0) for (const [signal, handler] of HANDLERS) process.prependListener(signal, handler);
   listeners.add(listener);
   return () => {

@@ -126,7 +126,7 @@ export class JoinedRuntime extends RemoteRuntime {
 
   /** @internal */
   override observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
-    // A shutdown does not wait for the readers of a flag.
+    // A watch does not count as a pending call, so it does not delay a shutdown.
     if (name === 'watchZnode') return super.observe(name, params);
     return new Observable((subscriber) =>
       this.#counted(name, super.observe(name, params)).subscribe({
@@ -273,7 +273,8 @@ export class JoinedRuntime extends RemoteRuntime {
   async #stop(): Promise<boolean> {
     const succession = this.#succession;
     succession.leave();
-    // Before the locks end, so that a consumer whose work has one knows why.
+    // Stop the consumers before the locks end. If a consumer's work then fails with its lock, the consumer knows that the stop is the
+    // cause.
     void this.consumers.finish('work');
     const interrupting = this.coordination.interrupt();
     await this.#succeeding;

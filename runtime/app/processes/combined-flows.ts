@@ -60,8 +60,9 @@ export function withAllWork(own: PipelineStatus, processes: readonly ProcessStat
 }
 
 /**
- * A frozen process keeps its partitions for a while after it has left the list of processes. So the partitions show what is missing,
- * unless the topic is in each process's memory, or an older release does not report them.
+ * Adds up the work of all processes. A frozen process drops out of the list of processes a while before it loses its partitions. So we
+ * count partitions to find out whether some work is missing from the sum. That is not possible if each process has the topic in its
+ * own memory, or if an older release does not report its partitions.
  */
 function workOf(flows: readonly PipelineStatus[], processes: readonly ProcessStatus[]): WorkStatus {
   const work = sumWork(flows.map((flow) => flow.work));

@@ -277,7 +277,8 @@ export class RemoteRuntime extends CoordinatedOperations {
    * Idempotent.
    */
   async close(): Promise<void> {
-    // Before the locks end, so that a consumer whose work has one knows why.
+    // Stop the consumers before the locks end. If a consumer's work then fails with its lock, the consumer knows that the stop is the
+    // cause.
     void this.consumers.finish('work');
     const interrupting = this.coordination.interrupt();
     await this.#publishes.after(() => Promise.allSettled([...this.#publishing, this.closeConsumers()]));

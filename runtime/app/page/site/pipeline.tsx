@@ -115,7 +115,10 @@ function Tiles({ pipeline, hasRuns }: { readonly pipeline: PipelineCard; readonl
   );
 }
 
-/** Beside runs, the words of their phases would have two meanings, because a run can have many steps at once. */
+/**
+ * For a pipeline with runs, these tiles avoid the names of phases. The tiles count work, and one run can have many steps at once, so
+ * "running" would have two meanings.
+ */
 function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: boolean }): Tile[] {
   const { handled, rate, work, slots, tasks, deadLetters, skipped, callMs, handlerMs, calls } = pipeline;
   const oldest = work.oldestWaitingMs === null ? '' : `oldest ${durationText(work.oldestWaitingMs)}, `;

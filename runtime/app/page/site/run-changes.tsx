@@ -32,7 +32,7 @@ export function runTitleOf({ event, outcome, state, timers = [], cursor }: Timel
   return state === null ? 'Run removed' : 'Run continued';
 }
 
-/** A difference of its JSON would be mostly times. */
+/** Describes a run's changes in sentences. A diff of the run's JSON would show mostly timestamps. */
 export function RunChanges({ before, entry }: { before: Stored | undefined; entry: TimelineEntry }): JSX.Element {
   const changes = stepChanges(before, entry);
   const more = Math.max(0, changes.length - CHANGES_SHOWN) + (entry.moreEntries ?? 0);

@@ -18,7 +18,7 @@ const PAGE = 50;
 const REPEAT = { everyMs: 2000 };
 const ANY_STEP = 'Any step';
 
-/** The address has it, so that it is still there when you come back from a run. An empty string matches all. */
+/** The filter is kept in the URL, so that it is still there when you come back from a run. An empty string matches all runs. */
 type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error', string>> & {
   readonly phase: string | undefined;
   /** In the browser's time zone. */
@@ -79,7 +79,7 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
     overviews.again();
   };
   const hasUndos = !list.items?.some(({ isJob }) => isJob);
-  // It stays once it was seen. Otherwise its dialog would vanish with the holds that it ends.
+  // We remember the advised version once we have seen it. Otherwise its dialog would vanish as soon as the retry has ended the holds.
   const [version, setVersion] = useState<number | undefined>(undefined);
   const advised = list.items?.find(({ retryVersion }) => retryVersion)?.retryVersion ?? version;
   if (advised !== version) setVersion(advised);
