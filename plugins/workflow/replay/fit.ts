@@ -6,7 +6,7 @@
  */
 
 import { labelOf } from '../../runs/run-state.ts';
-import type { Replay } from './replay.ts';
+import type { Replay, Request } from './replay.ts';
 
 /** Call it after recording requests. It also notes where a full commit has postponed records, so that a replay does not expect them. */
 export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: Replay): void {
@@ -27,7 +27,9 @@ export async function misfitOf(replay: Replay): Promise<string | null> {
   if (consumed === undefined) return null;
   const { upTo, putOffAfter = Infinity } = consumed;
   while (await replay.settleNext({ upTo }));
-  const added = [...replay.unrecorded].find(({ askedAfter }) => askedAfter < putOffAfter);
+  // A run that is ending has abandoned what it was waiting for, and the same code still asks for that.
+  const isAbandoned = ({ record }: Request) => record?.status === 'abandoned' && !record.hasLost;
+  const added = [...replay.unrecorded].find((one) => one.askedAfter < putOffAfter && !isAbandoned(one));
   // A task may read entries that are newer than its state.
   const [, dropped] =
     [...replay.run.steps].find(([id, { number }]) => number <= order && !replay.requests.has(id)) ?? [];

@@ -34,6 +34,7 @@ const OPTIONS = ['undo', 'timeoutMs', 'pipeline', 'topic'];
 const KEY_MAX = { parent: 200, name: 40 } as const;
 /** After this time without a response to its cancel, a child holds its parent. */
 const RESPONSE_WAIT_MS = 30_000;
+const TIMED_OUT = 'it did not end within its timeoutMs, and was cancelled';
 const NO_RESPONSE =
   'it has not responded to its cancel. Its pipeline is paused, missing or behind, and both continue once that runs';
 
@@ -98,8 +99,10 @@ export function hearChild(run: Run, record: StoredStep, outcome: TaskOutcome, th
   if (error?.code === 'dead-letter') return onNotice(run, record, error, thenEveryMs);
   run.release(record);
   // A timeout, or an abort by hand, ends only the request. The child still needs its cancel.
-  if (error?.code === 'timeout' || error?.code === 'expired' || error?.name === 'AbortError')
-    return void Object.assign(record, { task: undefined, stop: record.stop ?? { sent: 0, timeout: failureOf(error) } });
+  if (error?.code === 'timeout' || error?.code === 'expired' || error?.name === 'AbortError') {
+    const timeout = { ...failureOf(error), ...(error.code === 'timeout' && { error: TIMED_OUT }) };
+    return void Object.assign(record, { task: undefined, stop: record.stop ?? { sent: 0, timeout } });
+  }
   if (record.stop !== undefined) return onStopped(run, record, record.stop, outcome);
   if (error?.code === 'cancelled' && !mayHaveFinished(error)) record.hasNoEffect = true;
   endCall(run, record, outcome);

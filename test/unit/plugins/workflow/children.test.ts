@@ -352,6 +352,15 @@ t('an erased child counts as cancelled', async () => {
   assert.equal([effects.slice(2), (await parent()).status], [['undo charge'], 'failed']);
 });
 
+t('a cancelled run that has abandoned a wait still fits its code, and finishes its step after a restart', async () => {
+  await open(({ step, waitFor }) => Promise.all([waitFor('go'), step('book', () => slow('book'))]));
+  await after(orders().cancel(KEY));
+  await restart();
+  await topology.advance(HOUR);
+  assert.equal([(await parent()).steps.at(-1)?.status, (await parent()).status], ['done', 'cancelled']);
+  assert.not.match(log(), /raise its version/);
+});
+
 t('a cancel without undo ends a run whose own undo has failed', async () => {
   await open(async (context) => [await undoable(context, 'charge'), await packed(context)], undefined, ['undo pack']);
   await after(orders().cancel(KEY), HOUR);
