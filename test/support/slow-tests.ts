@@ -76,7 +76,7 @@ export const SLOW: readonly string[] = [
   'unit/core/ensemble/tree/snapshot',
   'unit/plugins/operators/against-model',
   'unit/plugins/workflow/long-runs',
-  'unit/plugins/workflow/random-children',
+  'unit/plugins/workflow/oracle',
   'unit/runtime/app/testing/idle',
   'unit/runtime/app/testing/like-production',
   'unit/runtime/events/pipeline/erase',
