@@ -105,6 +105,8 @@ export class Committer implements Commits, HeldCommits {
   readonly index: IndexMoves;
   /** Finished events whose offsets are still being committed, outside a transaction. */
   settling = 0;
+  /** Refused commits that wait for their next try. They don't keep it from being idle. */
+  retrying = 0;
   readonly #options: CommitterOptions;
   readonly #causes: CauseLog;
   readonly #queue = new Fifo<Commit>();
@@ -289,8 +291,10 @@ export class Committer implements Commits, HeldCommits {
     const what =
       lettersOf(commit).length > 0 ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
     if (refusals === 1) this.#causes.warn(`${what}, and is tried again`, { ...step, message: String(error) });
+    this.retrying += 1;
     pauseAfter(refusals, seams, signal).then(
       () => {
+        this.retrying -= 1;
         this.#queue.push(commit);
         this.run();
       },

@@ -754,7 +754,8 @@ export class Sink implements IntakeReader {
 
   #recount(): void {
     this.#recounts.onChecked(this.#scheduler.checkAll());
-    const uncommitted = this.unfinished === 0 && this.#committer.isIdle ? this.intake.store.keys.size : 0;
+    if (this.unfinished > 0 || !this.#committer.isIdle || this.#committer.retrying > 0) return;
+    const uncommitted = this.intake.store.keys.size;
     invariant(uncommitted === 0, 'E83: a key has uncommitted state only while a commit waits', { uncommitted });
   }
 

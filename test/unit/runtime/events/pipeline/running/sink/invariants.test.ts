@@ -14,6 +14,7 @@ import { loadConfig } from '../../../../../../../runtime/app/config/load.ts';
 import { EventLogTopics } from '../../../../../../../runtime/app/local-topics.ts';
 import { MapZnodes } from '../../../../../../../runtime/app/testing/map-znodes.ts';
 import { VirtualClock } from '../../../../../../../runtime/app/testing/virtual-clock.ts';
+import { TransactionWriter } from '../../../../../../../runtime/events/pipeline/base/effects/transaction-writer.ts';
 import { startPipelines } from '../../../../../../../runtime/events/pipeline/pipelines.ts';
 import { SYSTEM_SEAMS } from '../../../../../../../runtime/events/shared/seams.ts';
 import { filesFromImage } from '../../../../../../../runtime/events/storage/segments/memory-file-system.ts';
@@ -133,6 +134,19 @@ t('a halted pipeline stays halted through a resume and a reload, and no call pre
   await assert.rejects(rig.during(rig.pipelines.erase(['k'])));
   assert.is(await rig.during(rig.pipelines.drain('p')), false);
   assert.is(await rig.during(rig.pipelines.stop()), false);
+});
+
+t('an erase whose commit is refused and tried again is no violation', async () => {
+  const { rig } = await counting();
+  plant(TransactionWriter.prototype, {
+    async apply() {
+      repair();
+      throw new Error('the broker refuses the record');
+    },
+  });
+  await rig.during(rig.pipelines.erase(['k']));
+  assert.match(rig.lines.join(), 'a commit is refused, and is tried again');
+  assert.equal([rig.status.keys, rig.status.stall, takeViolations()], [0, null, []]);
 });
 
 t('in production, the cheap invariants halt a pipeline, and the expensive ones do not run', async () => {
