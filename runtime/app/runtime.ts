@@ -850,6 +850,7 @@ export class Runtime extends CoordinatedOperations {
       wantsPipelines,
       isShared: this.#processes !== null,
       isApp: adjust !== undefined,
+      heldFor: () => this.#pipelines?.heldFor ?? null,
       eventLog: this.hasEventLog ? () => this.eventLog() : null,
       hasMembers: (group, topic) =>
         this.#openLog?.report().groups.some((one) => one.group === group && one.topic === topic && one.members > 0) ===

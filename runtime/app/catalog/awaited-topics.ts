@@ -33,6 +33,8 @@ interface AwaitedTopicsOptions {
   readonly eventLog: (() => Promise<EventLog>) | null;
   /** The top-level one. */
   readonly propagator: () => StepConfig | null;
+  /** Why a move has stopped the pipelines; null if none has. */
+  readonly heldFor: () => string | null;
   readonly topics: () => Promise<StoredTopics>;
   readonly seams: Seams;
   readonly signal: AbortSignal;
@@ -49,13 +51,16 @@ export class AwaitedTopics {
 
   /** For a topic that the configuration does not have. @returns false if the events are not for an awaited pipeline */
   async publish(topic: string, events: readonly EventInit[]): Promise<boolean> {
-    const { znodes, eventLog, propagator, seams, signal } = this.#options;
+    const { znodes, eventLog, propagator, heldFor, seams, signal } = this.#options;
     const { awaitedby: pipeline, awaitedkeepms: keepHandledMs } = propertiesOf(events[0]);
     const step = propagator();
     const isAsked = typeof pipeline === 'string' && (step?.use === 'kafka' || step?.use === 'log');
     if (!isAsked && !this.#onKafka.has(topic)) return false;
     if (isAsked) checkName('group', pipeline);
     if (isAsked) await this.#opening.run(() => this.#open(topic, step, keepHandledMs));
+    // The move would leave these events behind: it has chosen its topics, and cannot close those on Kafka.
+    const refusal = heldFor();
+    if (refusal !== null) throw new RangeError(refusal);
     const plain = events.map(({ awaitedby: _, awaitedkeepms: __, ...event }) => event);
     const kafka = this.#onKafka.get(topic);
     if (kafka === undefined) await (await eventLog?.())?.publish(topic, plain);
@@ -69,17 +74,6 @@ export class AwaitedTopics {
     // Only now, because Kafka may create the topic late, and a record without a topic is dropped.
     if (isAsked) await znodes.ensure(pathOf(topic), jsonBytes({ pipeline, propagator: step.use }));
     return true;
-  }
-
-  async list(): Promise<readonly AwaitedTopic[]> {
-    const { znodes } = this.#options;
-    const topics = await znodes.children(AWAITED_PATH);
-    const found = await znodes.readMany(topics.map(pathOf));
-    return topics.flatMap((topic, at) => {
-      if (found[at] == null) return [];
-      const { pipeline, propagator } = parseJsonZnode(pathOf(topic), found[at].data);
-      return { topic, pipeline: String(pipeline), propagator: String(propagator) };
-    });
   }
 
   /** A pipeline reads it now, or it was deleted. */
@@ -108,6 +102,16 @@ export class AwaitedTopics {
       await (await eventLog()).openTopic(topic, {}, defaults);
     }
   }
+}
+
+export async function listAwaited(znodes: EventZnodes): Promise<readonly AwaitedTopic[]> {
+  const topics = await znodes.children(AWAITED_PATH);
+  const found = await znodes.readMany(topics.map(pathOf));
+  return topics.flatMap((topic, at) => {
+    if (found[at] == null) return [];
+    const { pipeline, propagator } = parseJsonZnode(pathOf(topic), found[at].data);
+    return { topic, pipeline: String(pipeline), propagator: String(propagator) };
+  });
 }
 
 function pathOf(topic: string): string {

@@ -65,6 +65,8 @@ interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'>
   /** Whether other processes run the same configuration. */
   readonly isShared: boolean;
   readonly isApp: boolean;
+  /** Why a move has stopped the pipelines; null if none has. */
+  readonly heldFor: () => string | null;
   readonly log: Log;
   /** Whether consumers are reading a topic of the event log in this group. */
   readonly hasMembers: (group: string, topic: string) => boolean;
@@ -95,7 +97,7 @@ export class PipelineCatalog implements CatalogAccess {
     this.#options = { ...options, seams };
     this.#config = options.config;
     this.#znodes = new EventZnodes(options.znodes, seams, options.signal);
-    const { eventLog, signal } = options;
+    const { eventLog, heldFor, signal } = options;
     const isConfigured = (topic: string): boolean => topicsOf(this.#config).has(topic);
     this.#unread =
       eventLog &&
@@ -104,7 +106,7 @@ export class PipelineCatalog implements CatalogAccess {
     const topics = () => this.#topics(this.#config, signal);
     this.#unreadOnKafka = new UnreadOnKafka({ znodes: this.#znodes, usesKafka, topics, isConfigured, seams, signal });
     const common = { znodes: this.#znodes, topics, seams, signal };
-    this.#awaited = new AwaitedTopics({ ...common, eventLog, propagator: () => this.#config.propagator });
+    this.#awaited = new AwaitedTopics({ ...common, eventLog, heldFor, propagator: () => this.#config.propagator });
     this.#waiting = new WaitingWork({ ...common, awaited: this.#awaited, isApp: options.isApp });
   }
 

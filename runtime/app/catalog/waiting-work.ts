@@ -4,7 +4,6 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Place } from '../../../core/events/plan/catalog.ts';
 import { type Mismatch, textOfMismatch } from '../../../core/events/plan/mismatches.ts';
 import { hasWork, type OpenWork, waitingFor } from '../../../core/events/plan/open-work.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
@@ -12,8 +11,8 @@ import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { PROCESSES_PATH, parseFacts } from '../processes/process-facts.ts';
+import { type AbsentPipeline, findAbsent } from './absent-pipelines.ts';
 import type { AwaitedTopics } from './awaited-topics.ts';
-import { readCatalog } from './catalog-znodes.ts';
 import type { StoredTopics } from './stored-topics.ts';
 
 /** The status must respond without a quorum or a broker too. It then has the last findings. */
@@ -30,13 +29,6 @@ interface WaitingWorkOptions {
   readonly topics: () => Promise<StoredTopics>;
   readonly seams: Seams;
   readonly signal: AbortSignal;
-}
-
-interface Absent {
-  readonly name: string;
-  readonly storedName: string;
-  readonly place: Place;
-  readonly hasRun: boolean;
 }
 
 interface Count {
@@ -103,18 +95,11 @@ export class WaitingWork {
   }
 
   /** @returns also whether later looks are needed: a pipeline that another process runs is absent once that has ended */
-  async #findAbsent(): Promise<{ readonly absent: readonly Absent[]; readonly isNeeded: boolean }> {
+  async #findAbsent(): Promise<{ readonly absent: readonly AbsentPipeline[]; readonly isNeeded: boolean }> {
     const { znodes, awaited, isApp } = this.#options;
-    const { entries } = await readCatalog(znodes);
-    const found = entries.flatMap(({ name, storedName, topic, place, earlier }): Absent[] => {
-      const last = earlier.findLast((one) => one.topic === topic);
-      return isApp && place === null && last !== undefined ? [{ name, storedName, place: last, hasRun: true }] : [];
-    });
-    for (const { pipeline: name, topic, propagator } of await awaited.list()) {
-      const places = entries.flatMap(({ place, earlier }) => [place, ...earlier]);
-      if (places.some((one) => one?.topic === topic && one.propagator === propagator)) await awaited.forget(topic);
-      else found.push({ name, storedName: name, place: { topic, propagator, letters: null }, hasRun: false });
-    }
+    const { absent, arrived } = await findAbsent(znodes);
+    for (const topic of arrived) await awaited.forget(topic);
+    const found = absent.filter(({ hasRun }) => isApp || !hasRun);
     if (found.length === 0) return { absent: [], isNeeded: false };
     const paths = (await znodes.children(PROCESSES_PATH)).map((name) => `${PROCESSES_PATH}/${name}`);
     const running = (await znodes.readMany(paths)).flatMap((one) => (one && parseFacts('', one.data)?.pipelines) ?? []);
@@ -122,7 +107,7 @@ export class WaitingWork {
   }
 
   /** @returns null if its topic is out of reach, or gone */
-  async #count({ name, storedName, place, hasRun }: Absent): Promise<Count | null> {
+  async #count({ name, storedName, place, hasRun }: AbsentPipeline): Promise<Count | null> {
     const { seams, awaited } = this.#options;
     const last = this.#counts.get(name);
     if (last !== undefined && seams.clock.elapsedMs() < last.validUntilMs) return last;

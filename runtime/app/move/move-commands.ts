@@ -37,6 +37,7 @@ import { OpenMarks } from '../../events/move/open-marks.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { type CopyReport, copyRegistry } from '../../events/registry/copy-registry.ts';
 import { externalApi } from '../../events/registry/external-registry.ts';
+import { absentTopicsOnKafka } from '../catalog/absent-pipelines.ts';
 import { PROCESSES_PATH } from '../processes/process-facts.ts';
 import { sidesOf, type TopicPlaces } from './topic-places.ts';
 
@@ -258,7 +259,9 @@ class MoveOfAll {
     const sides = sidesOf(config);
     if (this.#to === 'log') {
       const moved = topicsWhere(moves, (move, topic) => isLogStale(move) && move.name === topic);
-      return [...new Set([...moved, ...[...sides.keys()].filter((topic) => sides.get(topic) === 'kafka')])].sort();
+      const configured = [...sides.keys()].filter((topic) => sides.get(topic) === 'kafka');
+      const waiting = (await absentTopicsOnKafka(log.znodes)).filter((topic) => !sides.has(topic));
+      return [...new Set([...moved, ...configured, ...waiting])].sort();
     }
     const replies = new Set(config.pipelines.map(({ storedName }) => replyTopicOf(storedName)));
     const isHere = (topic: string): boolean => {
