@@ -55,6 +55,8 @@ interface BrokerMemberOptions extends BrokerMembership {
   readonly znodes: EventZnodes;
   /** Undefined if this process has the ensemble to itself. */
   readonly processes: GroupProcesses | undefined;
+  /** Whether that member is in this process, and still has the partition. */
+  readonly isHeldHere: (member: string, partition: number) => boolean;
   readonly seams: Seams;
 }
 
@@ -130,6 +132,8 @@ export function openBrokerGroups(
   const znodes = new EventZnodes(store, seams, signal);
   const run = Math.floor(seams.random() * 2 ** 48).toString(36);
   let members = 0;
+  const open = new Map<string, GroupBrokerMember>();
+  const isHeldHere = (name: string, partition: number): boolean => open.get(name)?.cursor(partition) != null;
   return {
     znodes,
     decompress: decompressForeign,
@@ -139,7 +143,22 @@ export function openBrokerGroups(
       const place = `${checkName('group', group)}/${checkName('topic', topic)}`;
       const pathOf = (): string => `${brokerGroupsPath(broker())}/${place}`;
       const name = memberName(`${run}-${members}`, processes);
-      return new GroupBrokerMember({ ...membership, name, pathOf, znodes, processes, seams });
+      const onClose = (): Promise<void> => {
+        open.delete(name);
+        return membership.onClose();
+      };
+      const member = new GroupBrokerMember({
+        ...membership,
+        onClose,
+        name,
+        pathOf,
+        znodes,
+        processes,
+        isHeldHere,
+        seams,
+      });
+      open.set(name, member);
+      return member;
     },
   };
 }
@@ -202,7 +221,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#options = options;
     this.#offsets = offsets;
     this.#commits = commits;
-    this.#previous = new PreviousOwners(options.processes, znodes, options.seams.clock);
+    this.#previous = new PreviousOwners(options);
   }
 
   async assign(partitions: readonly number[]): Promise<void> {

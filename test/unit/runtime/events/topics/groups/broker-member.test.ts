@@ -1,6 +1,7 @@
 /** A member of a group whose partitions a broker elsewhere assigns; the broker is played by the test. */
 
-import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
+import type { BrokerMembership } from '../../../../../../core/hooks/steps.ts';
+import { MapZnodes, VirtualClock } from '../../../../../../runtime/app/testing.ts';
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import { openBrokerGroups } from '../../../../../../runtime/events/topics/groups/broker-member.ts';
 import { NEVER } from '../../../../../../runtime/kit/shared-abort.ts';
@@ -14,18 +15,20 @@ const eventAt = (offset: number) => ({
   event: { specversion: '1.0', source: '/t', type: 't', id: `${offset}` } as const,
 });
 
+const MEMBERSHIP: BrokerMembership = {
+  broker: () => 'elsewhere',
+  topic: 'orders',
+  group: 'billing',
+  setElsewhere: async () => new Map(),
+  confirm: async () => undefined,
+  begin: async () => new Map([[0, 0]]),
+  ends: async () => new Map([[0, 6]]),
+  onCommitted: () => undefined,
+  onClose: async () => undefined,
+};
+
 t('the lag counts unsettled events, and no ends of transactions once they are passed', async () => {
-  const member = openBrokerGroups(withChildren(new MapZnodes()), SYSTEM_SEAMS, NEVER).join({
-    broker: () => 'elsewhere',
-    topic: 'orders',
-    group: 'billing',
-    setElsewhere: async () => new Map(),
-    confirm: async () => undefined,
-    begin: async () => new Map([[0, 0]]),
-    ends: async () => new Map([[0, 6]]),
-    onCommitted: () => undefined,
-    onClose: async () => undefined,
-  });
+  const member = openBrokerGroups(withChildren(new MapZnodes()), SYSTEM_SEAMS, NEVER).join(MEMBERSHIP);
   await member.assign([0]);
   assert.is(await member.lag?.(), 6, 'before they are read, all offsets count');
   member.offer({ partition: 0, from: 0, events: [eventAt(0), eventAt(2)], next: 4 });
@@ -36,6 +39,26 @@ t('the lag counts unsettled events, and no ends of transactions once they are pa
   await member.settle(deliveries);
   assert.is(await member.lag?.(), 2);
   await member.close();
+});
+
+t('a member waits until another one in the same process has finished its work on the partition', async () => {
+  const clock = new VirtualClock();
+  const groups = openBrokerGroups(withChildren(new MapZnodes()), { ...SYSTEM_SEAMS, clock }, NEVER);
+  const [first, second] = [groups.join(MEMBERSHIP), groups.join(MEMBERSHIP)];
+  await first.assign([0]);
+  first.offer({ partition: 0, from: 0, events: [eventAt(0)], next: 1 });
+  const running = (await first.pull(10)) ?? [];
+  first.handovers?.onLeaving(async () => {
+    await clock.wait(30_000, NEVER);
+    await first.settle(running);
+  });
+  const handedOver = Promise.all([first.assign([]), second.assign([0])]);
+  await clock.advance(29_000);
+  assert.equal([...second.wanted()], []);
+  await clock.advance(2000);
+  await handedOver;
+  assert.equal([...second.wanted()], [[0, 1]]);
+  await Promise.all([first.close(), second.close()]);
 });
 
 t.run();
