@@ -45,6 +45,7 @@ import { storeDirectoryOf } from '../data-directories.ts';
 import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
 import { PROCESSES_PATH, parseFacts } from '../processes/process-facts.ts';
+import { absentTopicsOnKafka } from './absent-pipelines.ts';
 import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
@@ -124,6 +125,10 @@ export class PipelineCatalog implements CatalogAccess {
     if (!isAwaited) await toLog();
     this.#unread?.onPublished(topic);
     this.#waiting.onPublished(topic, { isAwaited });
+  }
+
+  absentTopicsOnKafka(): Promise<readonly string[]> {
+    return absentTopicsOnKafka(this.#znodes);
   }
 
   close(): Promise<void> {

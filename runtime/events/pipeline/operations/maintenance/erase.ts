@@ -35,6 +35,7 @@ import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { ownTopicPath } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
+import type { CatalogAccess } from '../../running/lifecycle/catalog-access.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
 import type { Sink } from '../../running/sink/sink.ts';
@@ -81,6 +82,7 @@ export interface ErasureOptions {
   readonly role?: EraseRole | undefined;
   readonly intent: EraseIntent;
   readonly local: LocalTopics;
+  readonly catalog: CatalogAccess;
   readonly config: Config;
   readonly checked: readonly CheckedPipeline[];
   readonly running: ReadonlyMap<string, Pipeline>;
@@ -281,7 +283,7 @@ export class Erasure {
   }
 
   async #eraseTopics(allEnds: NonNullable<EraseIntent['ends']>, mode: 'erase' | 'count'): Promise<EraseResult> {
-    const { intent, local } = this.#options;
+    const { intent, local, catalog } = this.#options;
     const { keys, prefix } = intent;
     const names = await local.names();
     const topics: { readonly topic: string; readonly records: number }[] = [];
@@ -300,7 +302,8 @@ export class Erasure {
       left.push(...erased.left);
       for (const key of erased.keys) this.#found.add(key);
     }
-    left.push(...(await this.#keylessReplies(names)), ...this.#leftInPipelines(), ...this.#leftInTopics(names), COPIES);
+    const known = [...names, ...(await catalog.absentTopicsOnKafka())];
+    left.push(...(await this.#keylessReplies(names)), ...this.#leftInPipelines(), ...this.#leftInTopics(known), COPIES);
     const result = { pipelines: this.#configs.map(({ name }) => name), topics, left };
     if (prefix !== undefined) {
       const found = [...this.#found].slice(0, ERASE_KEYS_MAX).sort();
@@ -388,8 +391,8 @@ export class Erasure {
     return left;
   }
 
-  #leftInTopics(local: readonly string[]): readonly NotErased[] {
-    const all = new Set([...local, ...this.#options.services.topics.all().flatMap(durableName)]);
+  #leftInTopics(known: readonly string[]): readonly NotErased[] {
+    const all = new Set([...known, ...this.#options.services.topics.all().flatMap(durableName)]);
     const others = [...all].filter((name) => !this.#topics.has(name)).sort();
     const left = this.#external().map((topic): NotErased => {
       const hasTombstones = this.#isCompacted(topic) || this.#topics.get(topic)?.type === 'state';

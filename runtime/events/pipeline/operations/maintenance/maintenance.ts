@@ -182,7 +182,15 @@ export class Maintenance {
     const discardLetters = (pipeline: string, erased: KeyMatcher) =>
       this.#redrive({ pipeline, discards: true }, { erased });
     const { config, checked, byName: running, services } = this.#running;
-    return { local, config, checked: checked.pipelines, running, services, discardLetters };
+    return {
+      local,
+      catalog: this.#running.catalog,
+      config,
+      checked: checked.pipelines,
+      running,
+      services,
+      discardLetters,
+    };
   }
 
   async #startAndFinishErase(start: () => void): Promise<void> {

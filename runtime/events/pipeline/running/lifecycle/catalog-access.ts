@@ -9,6 +9,8 @@ export interface CatalogAccess {
   withStoredNames(config: Config, origin: string): Promise<Config>;
   /** Compares the configuration with what is stored. Changes nothing. */
   check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
+  /** The topics on Kafka that pipelines have which the configuration lacks. */
+  absentTopicsOnKafka(): Promise<readonly string[]>;
 }
 
 export interface Admission {
@@ -21,7 +23,11 @@ export interface Admission {
 export const ADMITTED: Admission = { refusals: [], warnings: [], record: async () => {} };
 
 /** For pipelines without a past, as in tests. */
-export const NO_CATALOG: CatalogAccess = { withStoredNames: async (config) => config, check: async () => ADMITTED };
+export const NO_CATALOG: CatalogAccess = {
+  withStoredNames: async (config) => config,
+  check: async () => ADMITTED,
+  absentTopicsOnKafka: async () => [],
+};
 
 /** @throws ConfigError with its refusals */
 export function admitted(admission: Admission, origin: string): Admission {

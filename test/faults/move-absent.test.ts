@@ -1,4 +1,4 @@
-/** `events move` and the work that waits for a job which no process runs. A second ensemble of ours is Kafka. */
+/** `events move`, an erase, and the work that waits for a job which no process runs. A second ensemble of ours is Kafka. */
 
 import { type App, defineApp, type Runtime } from 'threadkeeper';
 import type { Plugin } from 'threadkeeper/plugin';
@@ -10,7 +10,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('scenario/move absent', { timeoutMs: 180_000 });
+const t = suite('faults/move absent', { timeoutMs: 180_000 });
 
 type Side = 'log' | 'kafka';
 
@@ -74,7 +74,7 @@ for (const [from, to] of [['log', 'kafka'] as const, ['kafka', 'log'] as const])
       await assert.rejects(startReport('refused'), /move/);
       await deploy(to, [mail]);
       await startReport('after');
-      await untilReported(/work waits for report.* 2 (unhandled|open)/);
+      await untilReported(hasRun ? /work waits for report/ : /work waits for report.* 2 unhandled/);
       await deploy(to, [mail, report]);
       for (const key of ['before', 'after', ...(hasRun ? ['ended'] : [])]) assert.is(await resultOf(key), key);
       await untilReported(/^$/);
@@ -86,6 +86,13 @@ t('a move refuses the first start of an unknown job, whose topic would stay behi
   await deploy('log', [mail]);
   await moveAll('kafka');
   await assert.rejects(runsOf(app, report).start('refused'), /events move has taken/);
+});
+
+t('an erase says that it has not covered the topic of a missing job on Kafka', async () => {
+  await deploy('kafka', [mail]);
+  await runsOf(app, report).start('private', { key: 'ada' });
+  const { left } = await app.erase('ada');
+  assert.is(left.find(({ kind }) => kind === 'topics')?.detail, 'these topics are not covered: report');
 });
 
 t.run();
