@@ -33,6 +33,12 @@ function ambush({ clock }: World, { disk }: Computer, step: number, crash: () =>
   });
 }
 
+async function cutPower({ site, clock }: World, computer: Computer, downMs: number): Promise<void> {
+  computer.cutPower();
+  const there = site.services.filter((one) => one.computer === computer);
+  await Promise.all(there.map((one) => one.restart('kill', () => clock.sleep(downMs))));
+}
+
 export const FAULTS: StepKinds = {
   kill: stepKind({
     type: 'fault',
@@ -49,11 +55,7 @@ export const FAULTS: StepKinds = {
     pick: pickCrash,
     play({ service, atStep, downMs }, world) {
       const { computer } = serviceOf(world, service);
-      return ambush(world, computer, atStep, async () => {
-        computer.cutPower();
-        const there = world.site.services.filter((one) => one.computer === computer);
-        await Promise.all(there.map((one) => one.restart('kill', () => world.clock.sleep(downMs))));
-      });
+      return ambush(world, computer, atStep, () => cutPower(world, computer, downMs));
     },
   }),
   /** The main thread loses the responses to its writes and commits, which may have been applied. */
@@ -93,6 +95,18 @@ export const FAULTS: StepKinds = {
     async play({ service, ms }, world) {
       serviceOf(world, service).running?.host.thread.freeze(ms);
       await world.clock.sleep(ms);
+    },
+  }),
+  /** The computer comes back from a power cut with a clock that is behind. */
+  'wrong-clock': stepKind({
+    type: 'fault',
+    pick: (chance) => ({ service: chance.below(2), byMs: -chance.between(5000, 60_000) }),
+    async play({ service, byMs }, world) {
+      const { computer } = serviceOf(world, service);
+      const restarted = cutPower(world, computer, 500);
+      computer.aheadMs += byMs;
+      world.auditor.hear({ type: 'clock', byMs });
+      await restarted;
     },
   }),
   'clock-jump': stepKind({

@@ -41,6 +41,8 @@ class Script {
   readonly surveys: Survey[] = [];
   readonly troubles: Span[] = [];
   readonly restores: History['restores'][number][] = [];
+  readonly lives: History['lives'][number][] = [];
+  readonly isAlone = true;
   readonly jumpedMs = 0;
   readonly trimmedSince = Infinity;
   readonly onKafkaSince = Infinity;
@@ -147,6 +149,12 @@ const CASES: Record<string, Record<string, Case>> = {
       s.call('drop', { id: 'a' });
       s.restWith(isBroken ? '' : 'b');
     },
+    'a delayed event that a seek back has cleared'(s, isBroken) {
+      s.post('a', { delayMs: 100 });
+      s.next(isBroken ? 1 : 100);
+      s.call('seek', { to: 'back' });
+      s.restWith('');
+    },
     'a loss after an erase'(s, isBroken) {
       s.post('a');
       s.erase();
@@ -186,6 +194,13 @@ const CASES: Record<string, Record<string, Case>> = {
     "another event's reply"(s, isBroken) {
       s.post('a');
       s.call('post', { ...WORK, id: 'b' }, { value: linesOf(isBroken ? 'a' : 'a b') });
+    },
+  },
+  'a delayed event does not begin early': {
+    'an early one'(s, isBroken) {
+      s.post('a', { delayMs: 100 });
+      s.next(isBroken ? 1 : 100);
+      s.work('a', 'handle');
     },
   },
   'a cancelled event never starts': {
@@ -444,6 +459,32 @@ const CASES: Record<string, Record<string, Case>> = {
     'a hold after the repair'(s, isBroken) {
       s.order('a', { mishap: 'broken' });
       s.restWithRuns({ order: runOf('a', 'held') }, '', { isRepaired: isBroken });
+    },
+  },
+  'a timer that came due before a start goes before later events': {
+    'an overtaken timer'(s, isBroken) {
+      s.post('a', { timer });
+      s.work('a', 'handle');
+      s.next(200);
+      const { began, ended } = s.next();
+      s.lives.push({ began, readyAt: ended, ended: Infinity });
+      s.post('b');
+      s.work('a', 'timer');
+      s.restWith(isBroken ? 'a b a!' : 'a a! b');
+    },
+  },
+  'a retry waits no longer than its backoff, whatever the clock says': {
+    'a long wait without a fault'(s, isBroken) {
+      s.work('a', 'task', { how: 'threw' });
+      const wait = s.next(20_000);
+      if (!isBroken) s.troubles.push(wait);
+      s.work('a', 'task');
+    },
+  },
+  'a key runs in one process at a time': {
+    'a call that outlasts a handover'(s, isBroken) {
+      s.work('a', 'handle', { ended: 100, how: isBroken ? 'returned' : 'killed' });
+      s.work('a', 'handle', { process: 2 });
     },
   },
 };

@@ -31,7 +31,14 @@ export function defineLedger({ host, perform, has, settings, named }: Parts) {
       async handle({ data, partitionkey }, { state, signal }) {
         const [posting, key] = [data as Posting, String(partitionkey)];
         const { id } = posting;
-        await perform(posting, { pipeline, key, part: 'handle', signal });
+        // A call that hangs for longer than twice its timeout would no longer hold its key.
+        const isDeaf = settings.ignoresSignal && posting.mishap !== 'hangs';
+        await perform(posting, {
+          pipeline,
+          key,
+          part: 'handle',
+          signal: isDeaf ? new AbortController().signal : signal,
+        });
         const lines = append(state, { type: 'event', id });
         return {
           state: lines,

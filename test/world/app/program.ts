@@ -35,7 +35,7 @@ interface Row {
   define(parts: Parts): Plugin;
 }
 
-export const LEDGER_KINDS = ['publish', 'request', 'timer', 'task', 'tenants', 'consume'];
+export const LEDGER_KINDS = ['publish', 'delay', 'request', 'timer', 'task', 'tenants', 'consume'];
 
 /** By the first name of each pipeline, which is also that of its topic. */
 const HANDLERS: Readonly<Record<string, Row>> = {
@@ -72,18 +72,29 @@ function settingsOf(mix: Mix, version: number) {
     chance.chance(0.7),
   ];
   const hasTenants = mix.kinds.includes('tenants') && hasTenantsFirst === version < 3;
-  return { partitions, concurrency, turns: hasTenants ? { limits: { perTenant: {} }, priorities: true } : {} };
+  const turns = hasTenants ? { limits: { perTenant: {} }, priorities: true } : {};
+  return {
+    partitions,
+    concurrency,
+    turns,
+    ignoresSignal: chance.chance(0.4),
+    // With these small values, calls outlast a handover, and a backlog stays unread.
+    ledger: { handler: { stopTimeoutMs: chance.pick([200, 10_000]) }, inFlightMax: chance.pick([2, null]) },
+  };
 }
 
-function configOf({ release }: Host, pipelines: readonly string[], partitions: number): AppConfiguration {
+function configOf({ release }: Host, pipelines: readonly string[], settings: Parts['settings']): AppConfiguration {
+  const { partitions, ledger } = settings;
   const given = (release.config.topics ?? {}) as Record<string, object>;
-  const renamed = pipelines.map((first) => release.names[first] ?? []).filter(({ length }) => length > 1);
   // An older release may create the topic of a later job, with the default number of partitions.
   const own = (topic: string) => HANDLERS[topic]?.sinceVersion === undefined && { partitions };
   return {
     ...release.config,
     topics: Object.fromEntries(pipelines.map((topic) => [topic, { ...own(topic), ...given[topic] }])),
-    pipelines: renamed.map((names) => ({ name: String(names.at(-1)), formerly: String(names.at(-2)) })),
+    pipelines: pipelines.map((first) => {
+      const [name = first, formerly] = (release.names[first] ?? []).toReversed();
+      return { name, ...(formerly && { formerly }), ...(first === 'ledger' && ledger) };
+    }),
   };
 }
 
@@ -101,7 +112,7 @@ export function defineShop(host: Host, mix: Mix, perform: Perform): Shop {
   const pipelines = pipelinesOf(mix, release.version);
   const app = library.threadkeeper.defineApp({
     handlers: pipelines.flatMap((name) => plugins.get(name) ?? []),
-    config: configOf(host, pipelines, parts.settings.partitions),
+    config: configOf(host, pipelines, parts.settings),
     signals: false,
     log,
   });

@@ -7,6 +7,7 @@ import type { History, Rules } from './history.ts';
 import { LEDGER_RULES } from './ledger.ts';
 import { OPERATION_RULES } from './operations.ts';
 import { ORDER_RULES } from './orders.ts';
+import { RESTART_RULES } from './restarts.ts';
 import { RUN_RULES } from './runs.ts';
 import { timelinesOf } from './timelines.ts';
 import { TIMER_AND_TASK_RULES } from './timers-and-tasks.ts';
@@ -17,6 +18,7 @@ export const RULES: Rules = {
   ...RUN_RULES,
   ...ORDER_RULES,
   ...OPERATION_RULES,
+  ...RESTART_RULES,
 };
 
 export function* audit(history: History): Iterable<{ readonly rule: string; readonly detail: string }> {

@@ -17,6 +17,8 @@ export type Work = { readonly id: string; readonly waitMs: number; readonly mish
 
 /** An event for the ledger. It may also set a timer or start a task, or end one with null. */
 export type Posting = Work & {
+  /** Its `notbefore` is so long after the call. */
+  readonly delayMs?: number;
   readonly timer?: { readonly name: string; readonly afterMs: number | null };
   readonly task?: { readonly name: string; readonly work: Omit<Work, 'id'> | null; readonly eager: boolean };
 };
@@ -89,7 +91,8 @@ export interface Calls {
   state: [Nothing, readonly Line[]];
   /** `runtime.cancel` */
   drop: [{ readonly id: string | undefined }, unknown];
-  seek: [{ readonly to: 'start' | 'end' }, unknown];
+  /** `back` is a few offsets before the group's own. */
+  seek: [{ readonly to: 'start' | 'back' | 'end' }, unknown];
   redrive: [Nothing, unknown];
   pause: [{ readonly only: 'tasks' | undefined }, unknown];
   resume: [Nothing, unknown];
@@ -172,7 +175,11 @@ export interface History {
   readonly attempts: readonly Attempt[];
   readonly surveys: readonly Survey[];
   /** Faults, the ends of processes, and moves: times in which work may be repeated. */
-  readonly troubles: readonly Span[];
+  readonly troubles: readonly (Span & { readonly kind?: string })[];
+  /** Of the processes, in the order of their numbers. A life ends when its stop begins. */
+  readonly lives: readonly (Span & { readonly readyAt: number })[];
+  /** Whether there is only one process at a time. */
+  readonly isAlone: boolean;
   readonly restores: readonly { readonly at: number; readonly backup: Span }[];
   /** The sum of all jumps of wall clocks, in either direction. */
   readonly jumpedMs: number;

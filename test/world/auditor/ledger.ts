@@ -12,6 +12,7 @@ import {
   type Line,
   mayBeBetween,
   mayBeErased,
+  overlap,
   possible,
   type Rules,
   type Span,
@@ -64,13 +65,22 @@ export function eventsIn(lines: readonly Line[]): string[] {
 
 /** The seeks that may have made the pipeline read an event again. */
 export function replaysOf(history: History, post: Span, read: Span): Call<'seek'>[] {
-  return possible(history, 'seek').filter((seek) => seek.given.to === 'start' && mayBeBetween(post, seek, read));
+  return possible(history, 'seek').filter((seek) => seek.given.to !== 'end' && mayBeBetween(post, seek, read));
+}
+
+/** A seek back clears the waiting events before its offset, unless they are still delayed. */
+function maySkip(history: History, seek: Call<'seek'>, post: Call<'post'>): boolean {
+  if (seek.given.to !== 'back') return seek.given.to === 'end';
+  const isDelayed = seek.ended < post.began + (post.given.delayMs ?? 0) - history.jumpedMs - 1;
+  // After another seek at the same time, it may go forward. A move gives events other offsets.
+  const isUnsure = possible(history, 'seek').some((other) => other !== seek && overlap(other, seek));
+  return !isDelayed || isUnsure || history.onKafkaSince < seek.ended;
 }
 
 /** Whether an operator may have removed the event before it was handled, or its effect afterwards. */
 function mayBeGone(history: History, post: Call<'post'>, read: Span): boolean {
   const drops = possible(history, 'drop', post).filter(({ given }) => (given.id ?? post.given.id) === post.given.id);
-  const skips = possible(history, 'seek').filter(({ given }) => given.to === 'end');
+  const skips = possible(history, 'seek').filter((seek) => maySkip(history, seek, post));
   return mayBeErased(history, post, read) || [...drops, ...skips].some((call) => mayBeBetween(post, call, read));
 }
 
@@ -133,8 +143,10 @@ export const LEDGER_RULES: Rules = {
   *'a key keeps its order'(history) {
     for (const read of readsOf(history)) {
       const ids = eventsIn(read.lines);
-      // A redriven event runs after the later ones.
-      const posts = [...postsOf(history).values()].filter(({ key, given }) => key === read.key && !isLasting(given));
+      // A redriven or delayed event runs after later ones.
+      const posts = [...postsOf(history).values()].filter(
+        ({ key, given }) => key === read.key && !isLasting(given) && !given.delayMs,
+      );
       for (const later of posts.filter(({ given }) => ids.includes(given.id)))
         for (const earlier of posts.filter((one) => one.outcome === 'acknowledged' && isBefore(one, later))) {
           const isInOrder = ids.slice(0, ids.indexOf(later.given.id)).includes(earlier.given.id);
@@ -158,6 +170,14 @@ export const LEDGER_RULES: Rules = {
     for (const { given, value, key } of acknowledged(history, 'post'))
       if (value !== undefined && value.at(-1)?.id !== given.id)
         yield `${given.id} of ${key} got the reply ${JSON.stringify(value)}`;
+  },
+
+  *'a delayed event does not begin early'(history) {
+    for (const attempt of history.attempts.filter(({ part }) => part === 'handle')) {
+      const post = postsOf(history).get(attempt.id);
+      if (post?.given.delayMs && attempt.began < post.began + post.given.delayMs - history.jumpedMs - 1)
+        yield `${attempt.id} began ${timeOf(attempt)}, though it was sent ${timeOf(post)} with a delay of ${post.given.delayMs} ms`;
+    }
   },
 
   *'a cancelled event never starts'(history) {

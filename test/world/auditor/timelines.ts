@@ -3,7 +3,7 @@
  * file cuts a history into timelines without restores, so that no rule has to excuse anything because of one.
  */
 
-import { type Attempt, at, type Call, type History, type Span } from './history.ts';
+import type { Attempt, Call, History, Span } from './history.ts';
 
 /** One timeline that ends at each restore, and one that ends with the story. */
 export function timelinesOf(history: History): History[] {
@@ -28,7 +28,7 @@ function timelineUntil(history: History, end: number): History {
     ...own,
     calls: [...calls.map((call) => restoredCall(call, backup, since)), ...own.calls],
     attempts: [...attempts.map((attempt) => restoredAttempt(attempt, backup)), ...own.attempts],
-    troubles: [...history.troubles, at(since)],
+    troubles: [...history.troubles, { began: backup.began, ended: since }],
   };
 }
 

@@ -116,7 +116,8 @@ export const TIMER_AND_TASK_RULES: Rules = {
           .filter((line) => line.type === 'event' && !handled.includes(line.id))) {
           const post = postsOf(history).get(late.id);
           if (post?.outcome !== 'acknowledged' || isLasting(post.given) || !isBefore(post, due)) continue;
-          if (replaysOf(history, post, read).length === 0) yield `the timer of ${id} has overtaken ${late.id}`;
+          if (!post.given.delayMs && replaysOf(history, post, read).length === 0)
+            yield `the timer of ${id} has overtaken ${late.id}`;
         }
       }
   },

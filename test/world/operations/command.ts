@@ -1,6 +1,6 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
-import type { World } from '../contracts.ts';
+import { Violation, type World } from '../contracts.ts';
 
 type Program = typeof import('../../../runtime/app/cli/program.ts');
 
@@ -12,7 +12,13 @@ const LOOK_MS = 200;
  */
 export async function runCommand(world: World, words: readonly string[]): Promise<boolean> {
   const { computer, pid } = await readyThread(world);
-  const thread = computer.spawn({ print: (text) => world.note(`command: ${text}`) });
+  const print = (text: string): void => {
+    world.note(`command: ${text}`);
+    // Only the product has written to the old topics, so deleting them cannot be the remedy.
+    if (words.includes('--from') && text.includes('the copy differs'))
+      world.fail(new Violation('a move back accepts the topics that it has left', text));
+  };
+  const thread = computer.spawn({ print });
   world.note(`threadkeeper ${words.join(' ')}`);
   const argv = ['node', 'threadkeeper', ...words, '--pid', String(pid)];
   const exitCode = await new Promise<number | null>((resolve, reject) => {

@@ -86,6 +86,8 @@ async function whileAllAreDown([first, ...others]: readonly Service[], act: () =
   else await first.restart('kill', () => whileAllAreDown(others, act));
 }
 
+type MoveArgs = { readonly aborts: boolean; readonly backAfterMs: number | null };
+
 /** As the manual says: repeat an interrupted move. Then restart on the new side, or abort. */
 async function move({ aborts }: { readonly aborts: boolean }, world: World, operator: Operator): Promise<void> {
   const { address } = await backendOf(world, 'broker');
@@ -128,7 +130,12 @@ export const DATA_OPERATIONS: StepKinds = {
   move: stepKind({
     type: 'operation',
     sites: ['log'],
-    pick: (chance) => ({ aborts: chance.chance(0.25) }),
-    play: inTurn(move),
+    pick: (chance) => ({ aborts: chance.chance(0.25), backAfterMs: chance.pick([null, chance.below(20_000)]) }),
+    play: inTurn(async ({ aborts, backAfterMs }: MoveArgs, world, operator) => {
+      await move({ aborts }, world, operator);
+      if (aborts || backAfterMs === null) return;
+      await world.clock.sleep(backAfterMs);
+      await move({ aborts }, world, operator);
+    }),
   }),
 };

@@ -8,6 +8,8 @@ import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './p
 import type { Recorder } from './recorder.ts';
 import { read } from './work-steps.ts';
 
+type GroupSummary = { group: string; partitions: { partition: number; offset: number }[] };
+
 const EVERY_KEY = { key: '', isPrefix: true };
 const DATA_DIRECTORY = '/world/app/data/';
 
@@ -118,6 +120,20 @@ export const OPERATION_STEPS: StepKinds = {
       recorder.call(via, { name: 'seek', pipeline, ...EVERY_KEY, given: { to } }, ({ ask, nameOf }) =>
         ask('events.seek', { topic: pipeline, group: nameOf(pipeline), to }),
       ),
+  }),
+
+  /** Repeats the last few events of each partition. */
+  'seek-back': callStep({
+    type: 'operation',
+    sites: ['log'],
+    pick: (chance) => ({ pipeline: 'ledger', by: chance.between(1, 3) }),
+    play: ({ pipeline: topic, by }, recorder, via) =>
+      recorder.call(via, { name: 'seek', pipeline: topic, ...EVERY_KEY, given: { to: 'back' } }, async ({ ask }) => {
+        // A group keeps the first name of its pipeline.
+        const groups = (await ask('events.groups', { topic })) as GroupSummary[];
+        for (const { partition, offset } of groups.find(({ group }) => group === topic)?.partitions ?? [])
+          await ask('events.seek', { topic, group: topic, partition, to: { offset: Math.max(0, offset - by) } });
+      }),
   }),
 
   erase: callStep({

@@ -18,10 +18,11 @@ interface CallStep<Own extends Args> extends Omit<StepKind<Own>, 'play'> {
 export function callStep<Own extends Args>(kind: CallStep<Own>): StepKind {
   return stepKind({
     ...kind,
-    pick: (chance, mix) => ({ ...kind.pick(chance, mix), via: chance.below(2) }),
+    pick: (chance, mix) => ({ ...kind.pick(chance, mix), via: chance.below(2), waitsForStart: chance.chance(0.5) }),
     async play(args, { auditor, mix }) {
       if (!(auditor instanceof Recorder)) throw new TypeError('these steps need the auditor of createAuditor');
       if (typeof args.pipeline === 'string' && !pipelinesOf(mix).includes(args.pipeline)) return;
+      if (args.waitsForStart) await auditor.untilReady(args.via);
       await kind.play(args, auditor, args.via);
     },
   });

@@ -29,6 +29,8 @@ export class Recorder {
   versionMax = 1;
   readonly #performs = new WeakMap<Host, Perform>();
   readonly #troubles: (Span & { readonly kind: string })[] = [];
+  readonly #lives = new Map<Running, { began: number; readyAt: number; ended: number }>();
+  readonly #onReady: (() => void)[] = [];
   readonly #backups = new Map<number, Span>();
   readonly #restores: History['restores'][number][] = [];
   readonly #since = { trimmedSince: Infinity, onKafkaSince: Infinity };
@@ -53,6 +55,8 @@ export class Recorder {
       attempts: this.outside.attempts,
       surveys: this.surveys,
       troubles: this.#troubles,
+      lives: [...this.#lives.values()],
+      isAlone: this.world.site.services.length === 1,
       restores: this.#restores,
       jumpedMs: this.#jumpedMs,
       hasSchedule: kinds.includes('schedule'),
@@ -88,6 +92,7 @@ export class Recorder {
 
   hear(news: News): void {
     const now = this.stamp();
+    if ('running' in news) this.#followLife(news.running, news.type, now);
     switch (news.type) {
       case 'fault':
         return void this.#troubles.push({ kind: news.kind, began: now, ended: Infinity });
@@ -116,6 +121,22 @@ export class Recorder {
         return;
       default:
     }
+  }
+
+  #followLife(running: Running, change: News['type'], now: number): void {
+    const life = this.#lives.get(running) ?? { began: now, readyAt: Infinity, ended: Infinity };
+    this.#lives.set(running, life);
+    if (change === 'stopping' || change === 'ended') life.ended = Math.min(life.ended, now);
+    if (change !== 'ready') return;
+    life.readyAt = now;
+    for (const resolve of this.#onReady.splice(0)) resolve();
+  }
+
+  /** Resolves as soon as the process is ready, so the next call meets the end of its start. */
+  async untilReady(via: number): Promise<void> {
+    const { services } = this.world.site;
+    while (!services[via % services.length]?.running?.isReady)
+      await new Promise<void>((resolve) => this.#onReady.push(resolve));
   }
 
   /** Calls without a record. @param via  picks the process. @returns undefined if that is down */

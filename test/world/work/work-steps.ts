@@ -21,15 +21,17 @@ function pickPosting(chance: Prng) {
 
 type Posted = Omit<Posting, 'id'> & { readonly key: string; readonly priority?: number };
 
-function publish({ key, priority, waitMs, mishap, timer, task }: Posted, recorder: Recorder, via: number) {
-  const given = { id: recorder.newId(), waitMs, mishap, ...(timer && { timer }), ...(task && { task }) };
-  return recorder.call(via, { name: 'post', pipeline: 'ledger', key, given }, async ({ app }) => {
+function publish({ key, priority, waitMs, mishap, delayMs, timer, task }: Posted, recorder: Recorder, via: number) {
+  const extras = { ...(delayMs && { delayMs }), ...(timer && { timer }), ...(task && { task }) };
+  const given = { id: recorder.newId(), waitMs, mishap, ...extras };
+  return recorder.call(via, { name: 'post', pipeline: 'ledger', key, given }, async ({ app }, { thread }) => {
     await app.publish('ledger', {
       type: 'posted',
       id: given.id,
       partitionkey: key,
       data: given,
       ...(priority && { priority }),
+      ...(delayMs && { notbefore: new Date(thread.now() + delayMs).toISOString() }),
     });
     return undefined;
   });
@@ -72,6 +74,13 @@ export function read(recorder: Recorder, via: number, pipeline: string, key: str
 
 export const WORK_STEPS: StepKinds = {
   publish: callStep({ type: 'work', weight: 3, pick: pickPosting, play: publish }),
+
+  delay: callStep({
+    type: 'work',
+    weight: 2,
+    pick: (chance) => ({ ...pickPosting(chance), delayMs: chance.pick([300, 3000, 20_000, 40_000]) }),
+    play: publish,
+  }),
 
   request: callStep({
     type: 'work',
