@@ -329,10 +329,13 @@ export class WorkflowHandler {
 }
 
 /** What ends a run's hold. */
-function wayOutOf({ head: { stuck, undoing, version }, held: [step] }: Run): string {
+function wayOutOf({ head: { stuck, undoing, version }, held: [step], phase }: Run): string {
   if (stuck?.lookAfterMs) return `a process with version ${version} has it`;
   if (stuck?.undo) return 'its undo succeeds, or you cancel it with undo: false';
   if (undoing) return 'you retry it, or cancel it with undo: false';
+  // A run that has returned takes no cancel.
+  if (phase === 'returning')
+    return stuck ? 'you retry it' : 'you retry it or its child, or cancel its child with undo: false';
   if (stuck === undefined && step?.thenEveryMs) return `its ${step.kind ?? 'step'} succeeds`;
   return stuck === undefined && step?.kind === 'child'
     ? 'you retry it or its child, or cancel it'

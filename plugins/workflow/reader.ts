@@ -71,9 +71,9 @@ function preview(
   }
   if (run === undefined || isShownRefusal(run)) return run;
   if (type === workflow.cancelOn) return cancelled(run, cancelText(type));
-  const { status, keepRunning, ends }: Conditions = propertiesOf(data);
+  const { status, step, keepRunning, ends }: Conditions = propertiesOf(data);
   // A cancel with conditions may spare the run.
-  const isPlain = type === COMMANDS.cancel && status === undefined && ends === undefined;
+  const isPlain = type === COMMANDS.cancel && (status ?? step ?? ends) === undefined;
   return isPlain && !(keepRunning && phaseOf(run, key) === 'running') ? cancelled(run, cancelText()) : run;
 }
 

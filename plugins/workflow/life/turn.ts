@@ -67,7 +67,7 @@ export class Turn {
     const { run } = this;
     const { head } = run;
     // Its timers stay as they are: setting one again would void a dead letter.
-    if (run.isStopped) return;
+    if (run.isStopped) return this.#cancelTimedOut();
     this.timers.forget = null;
     this.#wakeAtMs = Infinity;
     if (head.dueAtMs !== undefined && (head.undoing || this.#isDue(head.dueAtMs))) delete head.dueAtMs;
@@ -230,6 +230,11 @@ export class Turn {
 
   #stopChild(record: StoredStep, undoer?: Call['undoer']): void {
     stopChild(this.run, record, { isDue: this.#isDue, warn: this.cached.services.warn, undoer });
+  }
+
+  /** A run that is stopped still cancels a child whose time is over. Otherwise the child would work until somebody retries the run. */
+  #cancelTimedOut(): void {
+    for (const record of this.run.pending) if (record.stop?.sent === 0 && !this.run.isFull) this.#stopChild(record);
   }
 
   #show(replay: Replay): void {

@@ -330,6 +330,51 @@ t('if you abort the request to a child, the child is cancelled before its parent
   assert.equal([effects.slice(2), (await parent()).status], [['undo pack', 'undo charge'], 'failed']);
 });
 
+for (const then of ['retried', 'erased'])
+  t(`a child's timeoutMs cancels it while a bug holds its parent, which is then ${then}`, async () => {
+    const both =
+      (other: () => unknown): Code =>
+      ({ child, sleep }) =>
+        Promise.all([child('ship', shipping, undefined, { timeoutMs: HOUR / 2 }), sleep('a', 5000).then(other)]);
+    await open(
+      both(() => Promise.reject(new TypeError('a bug'))),
+      packed,
+    );
+    await topology.advance(0.75 * HOUR);
+    assert.is((await parent()).status, 'held');
+    if (then === 'erased') await topology.erase(KEY);
+    await topology.advance(HOUR);
+    assert.equal(effects, ['pack', 'undo pack']);
+    if (then === 'erased') return;
+    code = both(() => {});
+    await after(orders().retry(KEY));
+    assert.equal(
+      [(await parent()).status, (await parent()).steps.find(({ child }) => child)?.code],
+      ['failed', 'timeout'],
+    );
+  });
+
+t('a run that has returned takes no cancel, so its hold points to the child that keeps it from ending', async () => {
+  await open(({ child, sleep }) => Promise.race([child('ship', shipping), sleep('late', 5000)]), packed, ['undo pack']);
+  await topology.advance(60_000);
+  await after(orders().cancel(KEY, { undo: false }));
+  assert.is((await parent()).status, 'held');
+  assert.match(log(), /held until you retry it or its child, or cancel its child with undo: false/);
+  await after(runsOf(topology, shipping).cancel(await childKey(), { undo: false }));
+  assert.is((await parent()).status, 'done');
+});
+
+t('get does not show a run as cancelled if a stored cancel is only for a step that it is about to leave', async () => {
+  await open(async ({ waitFor }) => [await waitFor('approved'), await waitFor('paid')]);
+  await topology.pause('order');
+  await orders().send(KEY, 'approved');
+  // As the web page stores it during a pause.
+  await orders().send(KEY, 'threadkeeper.run.cancel', { step: 'waitFor "approved"', to: { pipeline: 'order' } });
+  assert.is((await parent()).undoing, undefined);
+  await after(Promise.resolve(topology.resume('order')));
+  assert.equal([(await parent()).status, (await parent()).undoing], ['running', undefined]);
+});
+
 t('a child that you cancel undoes itself, so its parent does not undo it again', async () => {
   await open(({ child }) => child('ship', shipping, undefined, { undo: () => act('recall') }), packed);
   await after(runsOf(topology, shipping).cancel(await childKey()));
