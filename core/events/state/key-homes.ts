@@ -43,6 +43,11 @@ interface HomeFacts {
   readonly hasStrays: boolean;
 }
 
+/** Whether some partition has not taken all steps of the growth to this many partitions. */
+export function isGrowing(notes: ReadonlyMap<number, HomeNote>, partitions: number): boolean {
+  return [...notes].some(([one, note]) => one < partitions && (note.partitions !== partitions || !note.isSorted));
+}
+
 export function nextHomeStep({ shape, notes, own, hasStrays }: HomeFacts): HomeStep {
   const ahead = [...notes].filter(([, one]) => one.topicId === shape.topicId && one.partitions > shape.partitions);
   // The broker that this process has asked does not know of the new partitions yet.
@@ -50,7 +55,7 @@ export function nextHomeStep({ shape, notes, own, hasStrays }: HomeFacts): HomeS
   const all = Array.from({ length: shape.partitions }, (_, partition) => partition);
   const isBehind = (partition: number): boolean => notes.get(partition)?.partitions !== shape.partitions;
   const isUnsorted = (partition: number): boolean => notes.get(partition)?.isSorted === false;
-  const isSorting = hasStrays || all.some((one) => notes.has(one) && (isBehind(one) || isUnsorted(one)));
+  const isSorting = hasStrays || isGrowing(notes, shape.partitions);
   if (own.some(isBehind)) return { type: 'note', partitions: own.filter(isBehind), isSorted: !isSorting };
   if (!isSorting) return { type: 'run' };
   if (all.some(isBehind)) return { type: 'wait', partitions: all.filter(isBehind) };

@@ -13,6 +13,7 @@ import {
   forwardedDueMs,
   type HomeNote,
   homeOf,
+  isGrowing,
   nextHomeStep,
   type TopicShape,
 } from '../../../../../core/events/state/key-homes.ts';
@@ -56,6 +57,8 @@ export class Homes {
   #emptying: { readonly own: Assigned; readonly partitions: number; roomBytes: number } | null = null;
   readonly #diverted: Forward[] = [];
   #doing: string | null = null;
+  /** The number of partitions for which `untilGrown` has last resolved. */
+  #grownTo = 0;
 
   constructor(options: HomesOptions) {
     this.#options = options;
@@ -78,6 +81,15 @@ export class Homes {
     const hasGrown = partitions !== null && partitions !== this.#partitions;
     if (hasGrown) for (const partition of [...loaded.keys()]) subscription.handovers?.restart(partition);
     return hasGrown;
+  }
+
+  /** Resolves once no key has unread events in a partition that it has left. @throws once it is closed */
+  async untilGrown(partitionCount: () => number): Promise<void> {
+    const { seams, signal } = this.#options;
+    for (let count = partitionCount(); count !== this.#grownTo; count = partitionCount()) {
+      if (isGrowing(await this.#writer.notes(), count)) await seams.clock.wait(LOOK_MS, signal);
+      else this.#grownTo = count;
+    }
   }
 
   /** Resolves with the assigned partitions that are not loaded, once they may run and the store has caught up. @throws once it is closed */

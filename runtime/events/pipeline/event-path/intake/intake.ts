@@ -246,6 +246,12 @@ export class Intake {
     await this.#homes?.forwarded();
   }
 
+  /** See `Homes.untilGrown`. While the broker is away, the number of partitions is unknown, and it does not wait. */
+  async untilGrown(): Promise<void> {
+    const { propagator } = this.topic;
+    if (propagator.partitionCount() !== null) await this.#homes?.untilGrown(() => propagator.partitionCount() ?? 1);
+  }
+
   get homesHoldUp(): string | null {
     return this.#homes?.holdUp ?? null;
   }

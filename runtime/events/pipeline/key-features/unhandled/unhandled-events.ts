@@ -105,6 +105,7 @@ export class UnhandledEvents {
     if (subscription.problem() === null) await raceAbort(subscription.joined(), this.#options.signal);
     // Beside other processes, a partition can take long to arrive. Until then its offsets tell what is handled.
     if (!store.isShared) await intake.loaded();
+    else await intake.untilGrown();
     const partition = this.#partition(this.partitionOf(key));
     if (!(await this.#passSettled(partition))) return { key, partition, deliveries: [] };
     const found = await partition.lookAhead.eventsOf(key, EVENTS_MAX);
