@@ -1,0 +1,54 @@
+/** Stories for the simulated world that are written by hand, so that they stay the same when the seeds shift. */
+
+import { assert, suite } from '../support/suite.ts';
+import type { Step } from '../world/contracts.ts';
+import { play } from '../world/play.ts';
+
+const t = suite('faults/world stories', { timeoutMs: 300_000 });
+
+const JOB = {
+  pipeline: 'mail',
+  owner: 'dee',
+  hasOwnKey: true,
+  waitMs: 0,
+  mishap: 'none',
+  delayMs: 0,
+  ifOpen: 'update',
+};
+
+t('get finds a start that is unread in the partition that its key has just left', async () => {
+  const six = (stepAt: (at: number) => Step): Step[] => Array.from({ length: 6 }, (_, at) => stepAt(at));
+  const steps: Step[] = [
+    { kind: 'pause', afterMs: 4000, args: { pipeline: 'mail', isTasksOnly: false, forMs: 10_000, via: 0 } },
+    ...six(() => ({ kind: 'job', afterMs: 100, args: { ...JOB, via: 0 } })),
+    { kind: 'grow', afterMs: 100, args: { topic: 'mail', partitions: 6 } },
+    ...[0, 1, 0, 1, 0, 1, 0, 1].flatMap((via) =>
+      six((ago) => ({ kind: 'read', afterMs: 15, args: { pipeline: 'mail', ago, how: 'get', via } })),
+    ),
+  ];
+  const { failure } = await play({ seed: 1, mix: { site: 'kafka', kinds: ['job'], settings: 1 }, steps });
+  assert.is(failure?.message, undefined);
+});
+
+// A seed accepts any refusal of a command, so it would also pass if none ever worked.
+t('without faults, each operation on the installation takes effect', async () => {
+  const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [
+    ['grow', { topic: 'mail', partitions: 5 }, /topic mail has grown from \d to 5 partitions/],
+    ['backup', {}, /holds the backup/],
+    ['restore', { back: 0, ageMs: 0 }, /it becomes the data directory/],
+    ['rename', { pipeline: 'mail', isBack: false }, /the configuration of the program differs/],
+    ['move', { aborts: false, backAfterMs: null }, /has taken .* to kafka:.*the move of .* is complete/s],
+    ['move', { aborts: false, backAfterMs: null }, /has taken .* to the event log.*the move of .* is complete/s],
+  ];
+  const steps = operations.flatMap(([kind, args]): Step[] => [
+    { kind: 'job', afterMs: 3000, args: { ...JOB, via: 0 } },
+    { kind, afterMs: 500, args },
+  ]);
+  const lines: string[] = [];
+  const mix = { site: 'log', kinds: ['job'], settings: 1 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  for (const [, , effect] of operations) assert.match(lines.join('\n'), effect);
+});
+
+t.run();
