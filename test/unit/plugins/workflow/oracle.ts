@@ -241,6 +241,8 @@ export class Oracle {
     for (const work of this.#timed.filter(({ dueMs }) => dueMs <= nowMs)) {
       work.stop = 'due';
       this.#mark('timed out', work.child);
+      // A run that is held as a whole takes no turn, but its child's time is over all the same.
+      if (this.#isStopped) this.#stop(work);
     }
     this.#turn();
   }
