@@ -76,7 +76,9 @@ function checkCountsOf(queue: KeyQueue): void {
 function checkIsFound(queue: KeyQueue, { queues, isListed }: SchedulerState): void {
   const { key, cursor, active, holds, isBlocked } = queue;
   invariant(key === null || queues.find(key) === queue, 'E23: a key has one queue', { key });
-  const mayStart = cursor?.status === 'queued' && active === 0 && holds === 0 && !isBlocked;
+  // `FairQueues.push` lets a queue that is about to be stored wait for its commit.
+  const awaitsCommit = queue.isStoreDeferred && queue.first?.status === 'committing';
+  const mayStart = cursor?.status === 'queued' && active === 0 && holds === 0 && !isBlocked && !awaitsCommit;
   invariant(!mayStart || isListed(queue), 'E23: a key that may start is ready', { key });
 }
 
