@@ -1,7 +1,9 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
 import { Violation, type World } from '../contracts.ts';
+import type { Thread } from '../machine/contracts.ts';
 
+type Sockets = typeof import('../../../runtime/ensemble/admin/admin-sockets.ts');
 type Program = typeof import('../../../runtime/app/cli/program.ts');
 
 const LOOK_MS = 200;
@@ -29,10 +31,17 @@ export async function runCommand(world: World, words: readonly string[]): Promis
   return exitCode === 0;
 }
 
+/** A guest in a data directory does not. */
+function takesCommands(thread: Thread): boolean {
+  const sockets = thread.load<Sockets>('runtime/ensemble/admin/admin-sockets.js').listSockets();
+  return sockets.some(({ pid }) => pid === thread.pid);
+}
+
 async function readyThread({ site, clock }: World) {
   for (;;) {
     const ready = site.services.flatMap(({ running }) => (running?.isReady ? running.host.thread : []));
-    if (ready.length > 0) return clock.chance.pick(ready);
+    const serving = ready.filter(takesCommands);
+    if (ready.length > 0) return clock.chance.pick(serving.length > 0 ? serving : ready);
     await clock.sleep(LOOK_MS);
   }
 }
