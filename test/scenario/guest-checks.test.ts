@@ -6,6 +6,7 @@ import http from 'node:http';
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import { ConfigError, type Configuration, type JoinedRuntime, joinRuntime, type Runtime, start } from 'threadkeeper';
+import { defineHandler } from 'threadkeeper/plugin';
 import type { TopicMove } from '../../core/events/move/topic-moves.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { JOIN_FOLDER } from '../../runtime/app/join/join-folder.ts';
@@ -133,6 +134,23 @@ t('guests that join at once with the same new port all pass, also while the owne
   const first = await Promise.all([joinHere(config), joinHere(config)]);
   const [, ...later] = await Promise.all([owner.stop(), joinHere(config), joinHere(config)]);
   await eventually(async () => (await Promise.all([...first, ...later].map(roleOf))).includes('owner'));
+});
+
+t('a process that drops a pipeline, and starts while the owner stops, waits and takes over', async () => {
+  let finish: (() => void) | undefined;
+  const handle = () => new Promise<void>((resolve) => (finish = resolve));
+  const use = defineHandler({ name: 'old', create: () => ({ handle }) });
+  const handler = { use, threads: 0, timeoutMs: NEVER_MS, stopTimeoutMs: 120_000 };
+  const owner = await joinHere(configOf({}, { pipelines: [VISITS, { name: 'old', topic: 'old', handler }] }));
+  await owner.publish('old', { type: 'visit' });
+  await eventually(() => finish !== undefined);
+  const runtime = owner.owned;
+  void owner.stop();
+  await eventually(() => runtime?.refusesCalls === true);
+  const joining = joinRuntime({ config: configOf(), log: (_, text) => text.endsWith('is stopping') && finish?.() });
+  const next = await joining.finally(() => finish?.());
+  endings.unshift(() => next.stop());
+  assert.is(await roleOf(next), 'owner');
 });
 
 t('a guest does not try a new port while another guest does, and waits for none without a new port', async () => {

@@ -23,7 +23,7 @@ import { type DirectoryLock, lockDirectory } from '../../ensemble/storage/direct
 import { DataDirectoryError, DirectoryInUseError, fullDiskFix } from '../../ensemble/storage/errors.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { createLog, type Log, setLogFormat } from '../../kit/logger.ts';
-import { raceAbort } from '../../kit/race-abort.ts';
+import { raceAbort, untilAborted } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { limitMemory } from '../../kit/thread-memory.ts';
 import { useOfDirectories } from '../data-directories.ts';
@@ -60,6 +60,8 @@ const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
 const HEAD_START_MS = 2000;
 const ASK_EVERY_MS = 500;
 const NEWS_AFTER_MS = 5000;
+/** How a check fails once the owner's stop has begun. That error has no code, in earlier releases either. */
+const OWNER_STOPS = 'the runtime closes';
 
 /** The options of `start`, and one of `connectRuntime`. */
 export interface JoinOptions extends StartOptions {
@@ -328,6 +330,11 @@ export class Succession {
       return true;
     } catch (error) {
       if (signal.aborted) return false;
+      if (messageOf(error) === OWNER_STOPS) {
+        this.log('info', `waiting to join: the owner of data directory ${this.dataDir} is stopping`);
+        await untilAborted(signal);
+        return false;
+      }
       if (!(error instanceof RuntimeConnectionError)) throw error;
       if (error.code === 'REFUSED') throw new DataDirectoryError(this.dataDir, messageOf(error.cause));
       this.log('warn', `waiting to join: ${error.message}`);
