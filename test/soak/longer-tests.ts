@@ -10,7 +10,8 @@ import type { SoakOptions } from './options.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
-const WORLDS_PER_REPORT = 500;
+/** Each batch has a process of its own, because Node.js keeps a few megabytes of each world. */
+const WORLDS_PER_PROCESS = 100;
 
 /** `npm run soak -- seeds`: every test that plays seeds. */
 export function seedsSoak({ seeds }: SoakOptions): Promise<string | null> {
@@ -21,8 +22,8 @@ export function seedsSoak({ seeds }: SoakOptions): Promise<string | null> {
 
 /** `npm run soak -- world`: seeds of the simulated world, until one fails. */
 export async function worldSoak({ seed }: SoakOptions): Promise<string | null> {
-  for (let from = seed; ; from += WORLDS_PER_REPORT) {
-    const args = [`${root}/dist/test/world/run.js`, `--from=${from}`, `--count=${WORLDS_PER_REPORT}`];
+  for (let from = seed; ; from += WORLDS_PER_PROCESS) {
+    const args = [`${root}/dist/test/world/run.js`, `--from=${from}`, `--count=${WORLDS_PER_PROCESS}`];
     const [exitCode] = await once(spawn(process.execPath, args, { stdio: 'inherit' }), 'close');
     if (exitCode !== 0) return 'a seed has failed';
   }

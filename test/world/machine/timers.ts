@@ -1,5 +1,6 @@
 /** A thread's timers and clocks, as globals and as `node:timers`. */
 
+import { getEventListeners } from 'node:events';
 import type { Clock, Thread } from './contracts.ts';
 
 /** Above 0, so that a loop that waits for the time to pass ends. */
@@ -92,20 +93,34 @@ export function clocksOf(thread: Thread, clock: Clock) {
     thread.later(Math.max(1, ms), () => controller.abort(reason()));
     return controller.signal;
   };
+  const signals = { timeout, any: anyOf(thread) };
   const now = (): number => thread.now();
   return {
     Date: new Proxy(Date, {
       construct: (real, args) => Reflect.construct(real, args.length === 0 ? [now()] : args),
       get: (real, name) => (name === 'now' ? now : Reflect.get(real, name)),
     }),
-    AbortSignal: new Proxy(AbortSignal, {
-      get: (real, name) => (name === 'timeout' ? timeout : Reflect.get(real, name)),
-    }),
+    AbortSignal: new Proxy(AbortSignal, { get: (real, name) => Reflect.get(name in signals ? signals : real, name) }),
     performance: {
       now: () => clock.nowMs - startedMs,
       timeOrigin: now(),
       eventLoopUtilization: () => ({ idle: clock.nowMs - startedMs, active: 0, utilization: 0 }),
     },
     hrtime: { bigint: () => BigInt(Math.round((UPTIME_MS + clock.nowMs) * 1e6)) },
+  };
+}
+
+/** Node.js keeps a signal of `any` for as long as it has listeners, and with them the whole world of a thread that was killed. */
+function anyOf(thread: Thread): (sources: AbortSignal[]) => AbortSignal {
+  const made: AbortSignal[] = [];
+  thread.onEnd(() => {
+    for (const signal of made.splice(0))
+      for (const listener of getEventListeners(signal, 'abort'))
+        signal.removeEventListener('abort', listener as () => void);
+  });
+  return (sources) => {
+    const signal = AbortSignal.any(sources);
+    made.push(signal);
+    return signal;
   };
 }
