@@ -154,7 +154,7 @@ export const EVENT_REQUESTS = {
       const group = pipeline?.storedName ?? params.group;
       const log = await host.eventLog();
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
-      await log.seek(topic, group, to, params.partition ?? undefined);
+      await host.pipelines.seekAlone(() => log.seek(topic, group, to, params.partition ?? undefined));
       const moved = (await groupsOf(host, topic)).find((one) => one.group === group);
       if (moved === undefined) throw new RangeError(`group ${group} was deleted during the seek`);
       return moved;

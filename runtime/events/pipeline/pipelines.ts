@@ -444,6 +444,11 @@ export class Pipelines {
     return this.#lifecycle.withdraw(pipeline);
   }
 
+  /** @internal An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
+  seekAlone(seek: () => Promise<void>): Promise<void> {
+    return this.#running.lock.run('a seek', seek);
+  }
+
   /** @internal */
   beginCopy(): Promise<() => void> {
     return this.#running.lock.beginCopy();

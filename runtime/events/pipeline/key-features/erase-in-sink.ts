@@ -48,7 +48,7 @@ interface Pass {
 }
 
 interface SinkParts {
-  readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf' | 'loaded' | 'loads' | 'subscription'>;
+  readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf' | 'loaded' | 'loads'>;
   readonly runner: Pick<HandlerRunner, 'recall' | 'abort' | 'erase'>;
   readonly executor: Pick<Executor, 'commitResult'>;
   readonly commits: Commits;
@@ -79,7 +79,6 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
       continue;
     }
     const { erased, withdrawals, isBusy } = round;
-    const { loads } = intake;
     // Commit the withdrawals before the erase. In the other order, a crash in between would lose them.
     for (const one of withdrawals) commits.add(commitOfWithdrawal(one));
     for (const part of partsOf(erased, intake.store.topic.own.current?.batchMax ?? Infinity)) {
@@ -99,17 +98,10 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
       pending += 1;
       executor.commitResult(outcome, onSettled);
     }
-    if (pending === 0 && isClean && !(await hasLoadedSince(loads, intake))) return;
+    if (pending === 0 && isClean) return;
     do await (pending > 0 || isBusy ? nextChange() : takeTurn());
     while (pending > 0 && !signal.aborted);
   }
-}
-
-/** A pass misses the partitions that a seek has taken away for a moment, so this waits until they are back. */
-async function hasLoadedSince(loads: number, intake: SinkParts['intake']): Promise<boolean> {
-  await intake.subscription.joined();
-  await intake.loaded();
-  return intake.loads !== loads;
 }
 
 /** @returns what to commit, by partition, because one that moves fails its whole commit */

@@ -82,8 +82,6 @@ export class ConsumerGroup {
   /** Where partitions without an offset begin. */
   #from: readonly Promise<StartPosition>[] = [];
   #assigning: Promise<void> | null = null;
-  /** Each takes partitions from the members, and ends once they have them again. */
-  readonly #seeks = new Set<Promise<void>>();
   #isStale = false;
   /** Why the last change of the assignment failed, which is logged once. */
   problem: string | null = null;
@@ -194,9 +192,8 @@ export class ConsumerGroup {
   }
 
   /** Resolves once the assignment fits the current members. */
-  async settled(): Promise<void> {
-    while (this.#seeks.size > 0) await Promise.allSettled(this.#seeks);
-    await this.#assigning;
+  settled(): Promise<void> {
+    return this.#assigning ?? Promise.resolve();
   }
 
   /** For a group without members. Resolves once assignments and commits that had begun are over. */
@@ -318,7 +315,7 @@ export class ConsumerGroup {
     if (coordinator.hasClients(this.name)) throw new Error(`group ${this.name} has Kafka clients: stop them first`);
     await this.notes.recover();
     await this.#options.znodes.ensure(groupPath(this.name, this.#options.topic), encodeGroup(EMPTY_GROUP));
-    const seek = this.#withLocks(
+    await this.#withLocks(
       chosen.map(({ index }) => index),
       async () => {
         for (const { index } of chosen) {
@@ -340,8 +337,6 @@ export class ConsumerGroup {
           throw new Error(`group ${this.name}: another client is moving its offsets; try again`);
       },
     ).finally(() => this.#reassign());
-    this.#seeks.add(seek);
-    await seek.finally(() => this.#seeks.delete(seek));
   }
 
   async #committedAt(partition: Partition, place: StartPosition): Promise<CommittedOffset> {

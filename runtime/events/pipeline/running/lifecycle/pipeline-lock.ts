@@ -14,6 +14,7 @@ type Holder =
   | 'an erase'
   | 'a dry run'
   | 'a move'
+  | 'a seek'
   | 'a change of the catalog'
   | 'a handover of a generator';
 
