@@ -202,7 +202,7 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** Stores an event for the run's `waitFor`. */
   async send(key: string, type: string, data?: unknown): Promise<void> {
-    await this.#runtime.publish(this.#topic, eventOf(key, type, data));
+    await this.#store(this.#topic, eventOf(key, type, data), () => this.#queries.isAwaited());
   }
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
@@ -218,9 +218,7 @@ export class Runs<Data = unknown, Result = unknown> {
       return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, usual);
     }
     const to = { pipeline: this.#pipeline };
-    await this.#store(this.#topic, eventOf(which, COMMANDS.cancel, { ...options, to }), () =>
-      this.#queries.isAwaited(),
-    );
+    await this.send(which, COMMANDS.cancel, { ...options, to });
     const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, { ...options, unless: to }, signal);
     await within(WORKER_WAIT_MS, undefined, notify).catch(async (error: unknown) => {
       // The name is wrong. After any other error, the stored cancel still counts.

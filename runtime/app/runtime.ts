@@ -390,6 +390,7 @@ export class Runtime extends CoordinatedOperations {
   }
 
   async #publishToLog(name: string, events: readonly EventInit[]): Promise<void> {
+    if (!this.hasEventLog) throw new RangeError(`there is no topic ${name}: declare it in "topics"`);
     const eventLog = await this.eventLog();
     await eventLog.publish(name, events).catch(async (error: unknown) => {
       if (!(error instanceof RangeError) || !this.awaitsWorker || (await eventLog.findTopic(name)) !== null)

@@ -140,6 +140,8 @@ for (const first of ['no worker', 'an older worker', 'an older worker on Kafka']
     await eventually(() => lines.some((text) => text.includes('work waits for pay, which no worker has had yet')));
     await untilWaiting(web, /pay, .*: 2 unhandled events$/);
     if (first !== 'no worker') await untilWaiting(await deploy([mail], config), /pay, .*: 2 unhandled events$/);
+    await assert.rejects(runsOf(web, defineJob({ name: 'typo' })).send('100', 'note'), /there is no topic typo/);
+    await declared.send('100', 'note');
     await declared.cancel('100');
     if (first !== 'no worker') await assert.rejects(declared.get('200'), /no pipeline pay.*starts are stored/);
 
