@@ -453,6 +453,10 @@ const CASES: Record<string, Record<string, Case>> = {
       s.work('a', 'consume');
     },
   },
+  'a valid call does not fail with a mistake in the code': {
+    'a TypeError': (s, isBroken) =>
+      s.call('redrive', {}, { outcome: 'unknown', error: isBroken ? 'TypeError' : 'Error' }),
+  },
   'a read writes nothing': { 'a write': (s, isBroken) => s.rest({ written: Number(isBroken) }) },
   'once the faults end, all work ends or says why it is held': {
     'work that waits': (s, isBroken) => s.rest({ unfinished: isBroken ? ['mail has 1 waiting'] : [] }),

@@ -35,7 +35,7 @@ interface Row {
   define(parts: Parts): Plugin;
 }
 
-export const LEDGER_KINDS = ['publish', 'delay', 'request', 'timer', 'task', 'tenants', 'consume'];
+const LEDGER_KINDS = ['publish', 'delay', 'request', 'timer', 'task', 'tenants', 'consume'];
 
 /** By the first name of each pipeline, which is also that of its topic. */
 const HANDLERS: Readonly<Record<string, Row>> = {

@@ -123,6 +123,8 @@ export interface Call<Name extends keyof Calls = keyof Calls> extends Span, Targ
   readonly given: Calls[Name][0];
   readonly outcome: 'acknowledged' | 'refused' | 'unknown';
   readonly value?: Calls[Name][1] | undefined;
+  /** What it has rejected with. */
+  readonly error?: string;
 }
 
 export type Acknowledged<Name extends keyof Calls> = Call<Name> & { readonly value: Calls[Name][1] };

@@ -156,6 +156,11 @@ export const OPERATION_RULES: Rules = {
     }
   },
 
+  *'a valid call does not fail with a mistake in the code'({ calls }) {
+    for (const call of calls.filter(({ error = '' }) => /^(TypeError|ReferenceError|InvariantViolation)/.test(error)))
+      yield `${call.name} ${timeOf(call)}: ${call.error}`;
+  },
+
   *'a read writes nothing'({ surveys }) {
     for (const survey of surveys)
       if (survey.written > 0) yield `the reads ${timeOf(survey)} wrote ${survey.written} bytes`;

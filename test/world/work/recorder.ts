@@ -167,7 +167,8 @@ export class Recorder {
     else if (outcome.type === 'unknown' && this.#isAlone && !OUTLIVE_A_CRASH.includes(name))
       Object.assign(call, { ended: now });
     else if (!EVENTS.includes(name)) Object.assign(call, { ended: now + IN_FLIGHT_MS });
-    const detail = outcome?.type === 'threw' ? String(outcome.error) : (JSON.stringify(call.value) ?? '');
+    if (outcome?.type === 'threw') Object.assign(call, { error: String(outcome.error) });
+    const detail = call.error ?? JSON.stringify(call.value) ?? '';
     this.world.note(`${call.outcome}: ${text} ${'id' in given ? given.id : ''} ${detail}`);
     return call;
   }
