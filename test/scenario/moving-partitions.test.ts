@@ -103,7 +103,7 @@ t('a call that ignores its signal holds up only its own key at the new owner, wh
   await eventually(() => slowCalls.length === 2, PATIENCE);
   const b = await startWorker('b');
   await eventually(async () => (await ownersFor(b)) === 'a,b', PATIENCE);
-  assert.equal(slowCalls, ['a', 'a']);
+  assert.equal(slowCalls, ['a', 'a'], `b has not waited. The log:\n${lines.join('\n')}`);
   assert.match(String(statusOf(b)?.partitionProblem), /wait for 1 aborted call/);
   assert.match(lines.join('\n'), /^b: .*wait for 1 aborted call/m);
   open();

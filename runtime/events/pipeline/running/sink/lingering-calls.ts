@@ -41,17 +41,19 @@ export class LingeringCalls {
   /** Keeps the note until the call has ended. Never rejects. */
   async announce(call: Call, isRunning: () => boolean): Promise<void> {
     const { seams, signal } = this.#options;
+    const pause = () => seams.clock.wait(LINGER_LOOK_MS, signal).catch(() => {}); // closed
     this.unannounced += 1;
-    await this.#write(call, 'true');
+    // A refused note tells the next owner nothing, so the handover keeps waiting.
+    while (!(await this.#write(call, 'true')) && isRunning() && !signal.aborted) await pause();
     this.unannounced -= 1;
     for (let isOver = false; !isOver && !signal.aborted; ) {
-      await seams.clock.wait(LINGER_LOOK_MS, signal).catch(() => {}); // closed
+      await pause();
       isOver = !isRunning();
       await this.#write(call, isOver ? null : 'true');
     }
   }
 
-  #write(call: Call, text: string | null): Promise<unknown> {
+  #write(call: Call, text: string | null): Promise<boolean> {
     const { seams, onChange } = this.#options;
     // In wall time, because other processes read it.
     const nowMs = seams.clock.now();
