@@ -255,8 +255,12 @@ export class KafkaTransactions {
 
   async #conclude(record: TransactionRecord, { path, version }: KnownRecord, wasCommitted: boolean): Promise<void> {
     this.#own = wasCommitted ? { path, version: version + 1 } : null;
-    if (wasCommitted) await this.#finish(record, { path, version: version + 1 });
-    else await this.#end(record, 'abort');
+    if (!wasCommitted) return void (await this.#end(record, 'abort'));
+    await this.#finish(record, { path, version: version + 1 }).catch((error: unknown) => {
+      // Otherwise `close` would remove the record, and the next process would abort the transaction instead of finishing it.
+      this.#own = null;
+      throw error;
+    });
   }
 
   /** The transaction's events are in the topic when this resolves. */
