@@ -102,7 +102,8 @@ export class UnhandledEvents {
   async findUnread(key: string): Promise<UnreadEvents> {
     const { intake } = this.#options;
     const { subscription, store, topic } = intake;
-    if (subscription.problem() === null) await raceAbort(subscription.joined(), this.#options.signal);
+    // Also while the broker is away: a member that has not joined knows no offsets, and would find nothing unread.
+    await raceAbort(subscription.joined(), this.#options.signal);
     // Beside other processes, a partition can take long to arrive. Until then its offsets tell what is handled.
     if (!store.isShared) await intake.loaded();
     else await intake.untilGrown();
