@@ -30,6 +30,20 @@ t('get finds a start that is unread in the partition that its key has just left'
   assert.is(failure?.message, undefined);
 });
 
+t('get does not show a start that was unread on Kafka when its key was erased', async () => {
+  const start = { kind: 'job', afterMs: 1000, args: { ...JOB, hasOwnKey: false, via: 0 } };
+  const steps: Step[] = [
+    { kind: 'move', afterMs: 1000, args: { aborts: false, backAfterMs: null } },
+    { kind: 'pause', afterMs: 10_000, args: { pipeline: 'mail', isTasksOnly: false, forMs: 20_000, via: 0 } },
+    start,
+    start,
+    { kind: 'read', afterMs: 1000, args: { pipeline: 'mail', ago: 0, how: 'get', via: 0 } },
+    { kind: 'erase', afterMs: 1000, args: { pipeline: 'mail', ago: 0, tenant: null, via: 0 } },
+  ];
+  const { failure } = await play({ seed: 1, mix: { site: 'log', kinds: ['job'], settings: 1 }, steps });
+  assert.is(failure?.message, undefined);
+});
+
 // A seed accepts any refusal of a command, so it would also pass if none ever worked.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [

@@ -139,6 +139,8 @@ export class Intake {
   #mayHaveRedrives = false;
   /** Deliveries that are pulled, and wait for their schema or for their partition to be loaded. */
   #arriving: readonly Delivery[] = [];
+  /** Erased deliveries that were dropped since the last offer. */
+  #dropped: readonly Delivery[] = [];
   #isPulling = false;
   #pullProblem: string | null = null;
   #onRoom: (() => void) | null = null;
@@ -702,6 +704,7 @@ export class Intake {
     this.#arriving = [];
     if (now === undefined || this.#closing.signal.aborted) return false;
     this.scheduler.offer(this.#admit(arrived), now);
+    if (this.#dropped.length > 0) this.#passDropped();
     this.#marks.onRead();
     this.#reader?.onChange();
     return true;
@@ -777,6 +780,14 @@ export class Intake {
   #dropErased(deliveries: readonly Delivery[]): void {
     this.settings.onErased(deliveries);
     this.#settleUnhandled(deliveries);
+    this.#dropped = [...this.#dropped, ...deliveries];
+  }
+
+  /** Erased events count as read. Otherwise `get` would find them in a Kafka topic again, once the erase's marks are gone. */
+  #passDropped(): void {
+    for (const { partition, offset } of this.#stillAssigned(this.#dropped))
+      this.scheduler.timers.readTo(partition, offset + 1);
+    this.#dropped = [];
   }
 
   #settleUnhandled(deliveries: readonly Delivery[]): void {
