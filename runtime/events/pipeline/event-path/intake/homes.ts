@@ -83,6 +83,11 @@ export class Homes {
     return hasGrown;
   }
 
+  /** A growth shows only as a difference from the notes. So until the first note is stored, a growth would pass unnoticed. */
+  async noticesGrowth(): Promise<boolean> {
+    return (await this.#writer.notes()).size > 0;
+  }
+
   /** Resolves once no key has unread events in a partition that it has left. @throws once it is closed */
   async untilGrown(partitionCount: () => number): Promise<void> {
     const { seams, signal } = this.#options;

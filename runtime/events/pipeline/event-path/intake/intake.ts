@@ -243,6 +243,11 @@ export class Intake {
     return this.#homes !== null;
   }
 
+  /** Whether its keys would move with their unread events if the topic grew now. */
+  async noticesGrowth(): Promise<boolean> {
+    return (await this.#homes?.noticesGrowth()) === true;
+  }
+
   /** See `Homes.forwarded`. */
   async forwarded(): Promise<void> {
     await this.#homes?.forwarded();

@@ -40,7 +40,7 @@ export async function growExternalTopic(
   if (partitions === before) return;
   for (const { name, stages } of running.all()) {
     const intake = stages.sink?.sink.intake;
-    if (intake?.topic.name !== topic || intake.movesKeys) continue;
+    if (intake?.topic.name !== topic || (await intake.noticesGrowth())) continue;
     if (intake.settings.by === 'partition' && (await hasOperatorState(intake, services)))
       throw refusal(
         `the operators of pipeline ${name} keep state by partition; wait until they have none, or use a new pipeline on a new topic`,
