@@ -446,6 +446,15 @@ export abstract class Operations {
    * @internal For `retryRun`, the web page and the command line. It gives a run the command that a handle would send, but as `setState`
    * travels: they also serve topics whose schemas, operators or other readers would not accept it.
    * @returns whether the run has acted on it
+   *
+   * @example
+   * import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
+   * const handler = defineWorkflow({ name: 'order', version: 1, run: (_event, { waitFor }) => waitFor('paid') });
+   * const idle = await testTopology({ pipelines: [{ name: 'order', topic: 'order', handler }] });
+   * const { key } = await runsOf(idle, handler).start('tea');
+   * await idle.advance(1);
+   * await idle.commandRun('order', key, 'cancel'); // → true
+   * await idle.close();
    */
   async commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', conditions?: object): Promise<boolean> {
     return await this.perform('commandRun', { pipeline, key, command, conditions });
