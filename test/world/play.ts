@@ -130,7 +130,7 @@ class Play {
   readonly #note = (text: string): void => {
     if (this.#failure !== undefined) return;
     const line = `${(this.#clock.nowMs / 1000).toFixed(4).padStart(10)} ${text}`;
-    // A stack also has frames of Node.js, and of whoever began the play.
+    // A stack also has frames of Node.js, and of the code that began the play.
     this.#transcript.update(`${this.#clock.tasks} ${line.split('\n')[0]}\n`);
     this.#trace?.(line);
   };
