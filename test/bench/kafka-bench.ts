@@ -16,12 +16,10 @@ interface Row extends BenchTopic {
   readonly bytes: number;
 }
 
-const ROWS: readonly Row[] = [100, 1024].flatMap((bytes) =>
-  [false, true].map((isSynced) => ({
-    name: `${bytes}-B-${isSynced ? 'synced-each' : 'not-synced'}`,
-    bytes,
-    isSynced,
-  })),
+const SIZES = [100, 1024];
+const nameOf = (bytes: number, isSynced: boolean): string => `${bytes}-B-${isSynced ? 'synced-each' : 'not-synced'}`;
+const ROWS: readonly Row[] = SIZES.flatMap((bytes) =>
+  [false, true].map((isSynced) => ({ name: nameOf(bytes, isSynced), bytes, isSynced })),
 );
 /** The load that both sides carry with ease, for latency. */
 const EQUAL_RATE = 10_000;
@@ -96,10 +94,21 @@ async function warmUp(addresses: string, { name: topic, bytes }: Row, seconds: n
 }
 
 function tableOf({ ours, theirs }: { readonly ours: readonly Sample[]; readonly theirs: readonly Sample[] }): string {
-  const figures = Object.keys(ours[0] ?? theirs[0] ?? {}).map((name) => {
-    const [us, them] = [ours, theirs].map((side) => spreadOf(side.flatMap((sample) => sample[name] ?? [])));
+  const compare = (title: string, ourName: string, theirName: string): string[][] => {
+    const us = spreadOf(ours.flatMap((sample) => sample[ourName] ?? []));
+    const them = spreadOf(theirs.flatMap((sample) => sample[theirName] ?? []));
+    if (us === undefined && them === undefined) return [];
     const ratio = us === undefined || them === undefined ? '–' : `${showNumber(us.median / them.median)}×`;
-    return [name, showSpread(us), showSpread(them), ratio];
-  });
-  return markdownTable([['', 'Threadkeeper', 'Apache Kafka', 'ratio'], ...figures]);
+    return [[title, showSpread(us), showSpread(them), ratio]];
+  };
+  const alike = Object.keys(ours[0] ?? theirs[0] ?? {}).flatMap((name) => compare(name, name, name));
+  // By default we sync each append, and Apache Kafka does not.
+  const withDefaults = SIZES.flatMap((bytes) =>
+    compare(
+      `${bytes}-B, each side with its defaults: produced per second`,
+      `${nameOf(bytes, true)}: produced per second`,
+      `${nameOf(bytes, false)}: produced per second`,
+    ),
+  );
+  return markdownTable([['', 'Threadkeeper', 'Apache Kafka', 'ratio'], ...withDefaults, ...alike]);
 }
