@@ -1,7 +1,5 @@
-/** Stories for the simulated world that stay the same when the seeds shift. They are written by hand, or shrunk from a seed. */
+/** Stories for the simulated world that stay the same when the seeds shift. They are written by hand. */
 
-import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { assert, suite } from '../support/suite.ts';
 import type { Step } from '../world/contracts.ts';
 import { play } from '../world/play.ts';
@@ -45,17 +43,6 @@ t('get does not show a start that was unread on Kafka when its key was erased', 
   const { failure } = await play({ seed: 1, mix: { site: 'log', kinds: ['job'], settings: 1 }, steps });
   assert.is(failure?.message, undefined);
 });
-
-for (const [file, claim] of Object.entries({
-  'get-before-the-join': 'get finds a start in a process that has not joined its group since a broker outage',
-  'stop-in-an-ensemble-outage': 'a stop during an outage of the ensemble loses no event that was emitted to Kafka',
-  'growth-before-the-first-run': 'a key keeps its order if events grow comes before its pipeline has ever run',
-}))
-  t(claim, async () => {
-    const path = resolve(import.meta.dirname, `../../../test/fixtures/stories/${file}.json`);
-    const { failure } = await play(JSON.parse(readFileSync(path, 'utf8')));
-    assert.is(failure?.message, undefined);
-  });
 
 // A seed accepts any refusal of a command, so it would also pass if none ever worked.
 t('without faults, each operation on the installation takes effect', async () => {

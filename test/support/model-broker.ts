@@ -54,6 +54,8 @@ export class ModelBroker {
       return this.#open(topic, await brokerGroups());
     },
   });
+  /** What its members report as their problem. */
+  problem: string | null = null;
   readonly #topics = new Map<string, ModelTopic>();
   readonly #wait: (maxMs: number) => Promise<void>;
   #members = 0;
@@ -73,8 +75,8 @@ export class ModelBroker {
     let known = topic.partitions.length;
     const learn = (): number => (known = topic.partitions.length);
     const unused = (): never => assert.unreachable('the model has no subscribers') as never;
-    async function* scanFrom(offset: number) {
-      const read = topic.read(0, Math.max(0, offset < 0 ? topic.read(0, 0).next + offset : offset));
+    async function* scanPartition(partition: number, from: number) {
+      const read = topic.read(partition, from);
       if (read.events.length > 0) yield { ...read, end: read.next };
     }
     return {
@@ -83,6 +85,7 @@ export class ModelBroker {
       external: {
         end: async () => ({ topicId: name, offsets: topic.partitions.map(({ length }) => length) }),
         layout: () => this.#wait(20).then(() => ({ topicId: name, partitions: learn() })),
+        grow: async (partitions) => topic.grow(partitions),
         follow: unused,
         join: unused,
       },
@@ -93,7 +96,9 @@ export class ModelBroker {
       async *scan() {
         yield topic.partitions.flat();
       },
-      scanFrom: async ({ offset }) => scanFrom(offset),
+      scanFrom: async ({ offset }) =>
+        scanPartition(0, Math.max(0, offset < 0 ? topic.read(0, 0).next + offset : offset)),
+      scanPartition,
       subscribe: (group) => this.#join(name, group, groups, learn),
       close: async () => {},
     };
@@ -116,6 +121,7 @@ export class ModelBroker {
         topic.rebalance();
       },
     });
+    member.problem = () => this.problem;
     const fetch = (): void => {
       for (const [partition, from] of member.wanted()) {
         const read = topic.read(partition, from, FETCH_MAX);
