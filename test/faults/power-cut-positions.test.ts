@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Kafka, logLevel } from 'kafkajs';
 import { parseOffset } from '../../core/events/groups/group-state.ts';
-import { offsetPath } from '../../core/events/topics/names.ts';
+import { groupRootPath, offsetPath } from '../../core/events/topics/names.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
@@ -92,6 +92,13 @@ t('a seek to the start repeats its own partition once, and no other', async () =
   await (await runtime.eventLog()).seek('deposits', 'account', 'start', 1);
   await runtime.stop();
   assert.equal(await requestAll(await run(), 'read'), [rounds, rounds, rounds, 2 * rounds]);
+});
+
+t('a deleted group repeats every event once', async () => {
+  const runtime = await run(undefined, false);
+  await (await runtime.eventLog()).znodes.removeTree(groupRootPath('account'));
+  await runtime.stop();
+  await expectBalance(await run(), 2 * rounds);
 });
 
 t('a rename repeats nothing', async () => {

@@ -19,8 +19,6 @@ export interface EventLogParts {
   readonly znodes?: MapZnodes;
   /** Default: that of the machine. */
   readonly clock?: Clock;
-  /** As after a restore. */
-  readonly firstOffset?: number | undefined;
 }
 
 export class EventLogWorld {
@@ -32,7 +30,7 @@ export class EventLogWorld {
   readonly #live = new Set([1, 2]);
   #onChange: () => void = () => undefined;
 
-  constructor({ files, directory, znodes, clock = systemClock, firstOffset }: EventLogParts) {
+  constructor({ files, directory, znodes, clock = systemClock }: EventLogParts) {
     this.znodes = znodes ?? new MapZnodes();
     const warn = (text: string): void => void this.lines.push(text);
     this.log = new EventLog({
@@ -54,7 +52,6 @@ export class EventLogWorld {
       },
       seams: { clock, random: Math.random, log: { info: warn, warn } },
       run: 'test',
-      firstOffset,
     });
   }
 

@@ -70,7 +70,6 @@ export const SLOW: readonly string[] = [
   'scenario/zoo-cfg',
   'scenario/tenants',
   'simulation/event-path',
-  'simulation/event-path-positions',
   'simulation/event-path-tasks',
   'simulation/recipes',
   'simulation/replica',

@@ -24,7 +24,7 @@ import { scanPartition } from '../consume/topic-scan.ts';
 import type { Partition } from '../partition.ts';
 import type { GroupOffsets } from './group-offsets.ts';
 
-export const SAVE_MS = 250;
+const SAVE_MS = 250;
 /** After so many records of the state topic, the znodes of idle partitions are written too, so that no start reads much more. */
 const RECORDS = { base: 256, perPartition: 16 };
 /** So many records at the end of a state topic include a note, if it has any. A commit has up to 4,096. */

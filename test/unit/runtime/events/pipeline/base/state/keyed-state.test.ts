@@ -1,14 +1,11 @@
-/** State and timers of keys: their rules one by one, and then all at once against a model, through crashes and lost answers. */
+/** The rules for the state and timers of keys, one by one. The simulated world tries them together, through faults. */
 
 import type { StatefulResult } from '../../../../../../../core/events/contracts.ts';
 import type { Clock, Handler } from '../../../../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../../../../core/kit/properties.ts';
 import type { StandardSchema } from '../../../../../../../core/kit/standard-schema.ts';
-import { seededChance } from '../../../../../../../runtime/app/testing/seeded-chance.ts';
 import { HandlerRig, type RigOptions, range } from '../../../../../../support/handler-rig.ts';
-import { seedsToPlay } from '../../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
-import { unchecked } from '../../../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/pipeline/base/state/keyed-state');
 t.after.each(() => HandlerRig.closeAll());
@@ -176,83 +173,23 @@ t('without state in the plugin, such fields of a result mean nothing; with handl
   );
 });
 
-interface Account {
-  readonly seen: readonly string[];
-  /** The event that set the timer; null: none is set. */
-  readonly armedBy: string | null;
-}
-
-/** Keeps everything that it has seen. It waits, fails and times out by chance. */
-function accountant(chance: () => number): RigOptions<Account> {
-  const disturb = async (clock: Clock, signal: AbortSignal): Promise<void> => {
-    if (chance() < 0.5) await clock.wait(chance() < 0.1 ? 900 : chance() * 50, signal);
-    if (chance() < 0.1) throw Object.assign(new Error('no'), chance() < 0.3 ? { retryAfterMs: 2500 } : {});
-  };
-  const topic = (): string => (chance() < 0.05 ? 'nowhere' : 'out');
-  const handler = (clock: Clock): Handler<Account> => ({
-    async handle({ id, data }, { state = { seen: [], armedBy: null }, signal }) {
-      await disturb(clock, signal);
-      const timers = data === 'arm' ? { t: { afterMs: 700, data: id } } : data === 'cancel' ? { t: null } : {};
-      const armedBy = data === 'arm' ? id : data === 'cancel' ? null : state.armedBy;
-      const seen = [...state.seen, data === 'report' ? 'report' : id];
-      return {
-        state: { seen, armedBy },
-        timers,
-        events: [{ topic: topic(), event: { type: 'seen', data: { seen, armedBy } } }],
-      };
-    },
-    async onTimer({ data }, { state, signal }) {
-      await disturb(clock, signal);
-      const mark = state?.armedBy === data ? `timer ${data}` : 'a timer that was cancelled, or has fired before';
-      return {
-        state: { seen: [...(state?.seen ?? []), mark], armedBy: null },
-        events: [{ topic: topic(), event: { type: 'fired' } }],
-      };
-    },
+t('if a result is refused, the later events of its key run again on the committed state', async () => {
+  const calls: string[] = [];
+  const rig = await HandlerRig.start<string>({
+    state: true,
+    settings: { retry: { attempts: 2, delayMs: 20 } },
+    handler: () => ({
+      handle({ id }, { state = '', attempt }) {
+        calls.push(id);
+        const topic = id === '2' && attempt === 1 ? 'nowhere' : 'out';
+        return { state: state + id, events: [{ topic, event: { type: 'seen', data: state + id } }] };
+      },
+    }),
   });
-  const settings = { timeoutMs: 500, retry: { attempts: 1000, delayMs: 20, maxDelayMs: 100 } };
-  const pipeline = { inFlightMax: 12, propagator: { use: 'log', options: { partitions: 2 } } };
-  return { state: true, concurrency: 3, handler, settings, pipeline };
-}
-
-t(
-  'through crashes and lost answers, every key sees each of its events once and in order, and each timer once',
-  async () => {
-    for (const seed of seedsToPlay(8)) {
-      const chance = seededChance(seed);
-      const pick = <Item>(items: readonly Item[]): Item => items[Math.floor(chance() * items.length)] as Item;
-      const keys = ['a', 'a', 'a', 'b', 'c', 'd'];
-      const sent: { readonly id: string; readonly key: string; readonly isDelayed: boolean }[] = [];
-      const rig = await HandlerRig.start(accountant(chance));
-      for (let step = 0; step < 150; step += 1) {
-        const one = { id: String(step), key: pick(keys), isDelayed: chance() < 0.15 };
-        sent.push(one);
-        await rig.publish([`${one.id}:${one.key}`], {
-          data: pick(['arm', 'cancel', 'note']),
-          ...(one.isDelayed && rig.in(chance() * 4000)),
-        });
-        if (chance() < 0.1) rig.topology.fail('p', { at: 'commit', lost: pick(['request', 'reply'] as const) });
-        if (chance() < 0.3) await rig.clock.advance(chance() * 300);
-        if (chance() < 0.05) await rig.restart(accountant(chance), seed * 1000 + step);
-      }
-      await rig.clock.advance(120_000);
-      await rig.restart(
-        accountant(() => 0.99),
-        -seed,
-      );
-      for (const key of new Set(keys)) {
-        await rig.publish([`report:${key}`], { data: 'report' });
-        const { seen, armedBy }: Account = unchecked(rig.emitted.at(-1));
-        const ids = seen.filter((mark) => !/^(timer \d|report)/.test(mark));
-        const own = sent.filter((one) => one.key === key);
-        const punctual = own.filter(({ isDelayed }) => !isDelayed).map(({ id }) => id);
-        assert.equal([...ids].sort(), own.map(({ id }) => id).sort(), `SEED=${seed}`);
-        assert.equal([ids.filter((id) => punctual.includes(id)), armedBy], [punctual, null], `SEED=${seed}`);
-      }
-      assert.equal([rig.status.stored, rig.status.timers, rig.status.inFlight], [0, 0, 0], `SEED=${seed}`);
-      await HandlerRig.closeAll();
-    }
-  },
-);
+  await rig.publish(['1:a', '2:a', '3:a']);
+  await rig.clock.advance(1000);
+  assert.equal(rig.emitted, ['1', '12', '123']);
+  assert.equal(calls, ['1', '2', '3', '2', '3']);
+});
 
 t.run();
