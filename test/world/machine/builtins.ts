@@ -18,6 +18,7 @@ import { storeEngineOf } from './store-engine.ts';
 import { clocksOf, timersOf } from './timers.ts';
 
 const GIB = 2 ** 30;
+const IMPORT_MS_MAX = 30;
 const MANIFEST = fileURLToPath(new URL('../../../../package.json', import.meta.url));
 const MANIFEST_TEXT = readFileSync(MANIFEST, 'utf8');
 const REFUSED = ['child_process', 'dgram', 'dns', 'dns/promises', 'https', 'tls'];
@@ -32,7 +33,8 @@ export function surroundingsOf(thread: WorldThread): Surroundings {
   const print = (...args: unknown[]): void => thread.process.print(`${format(...args)}\n`);
   const console = { log: print, info: print, warn: print, error: print };
   const random = randomOf(thread);
-  const own = { ...timers, ...clocks, process, console, crypto: random, fetch: refusal('fetch') };
+  const refusing = { fetch: refusal('fetch'), Atomics: atomicsOf(thread) };
+  const own = { ...timers, ...clocks, ...refusing, process, console, crypto: random };
   const modules: Surroundings['replaced'] = {
     ...Object.fromEntries(REFUSED.map((name) => [`node:${name}`, () => refusingModule(name)])),
     'node:async_hooks': () => asyncHooksOf(thread),
@@ -52,7 +54,21 @@ export function surroundingsOf(thread: WorldThread): Surroundings {
     'runtime/events/store/sqlite-engine.js': () => storeEngineOf(thread),
   };
   const scope = Object.setPrototypeOf({ ...own }, globalThis);
-  return { globals: { ...own, globalThis: scope, $random: () => thread.chance.unit() }, replaced: modules };
+  return {
+    globals: { ...own, globalThis: scope, $random: () => thread.chance.unit() },
+    replaced: modules,
+    loading: () => thread.sleep(thread.chance.skewed(0, IMPORT_MS_MAX)),
+  };
+}
+
+/** All simulated threads share one real thread, so none may block. It fails the seed even if the product catches the error. */
+function atomicsOf({ computer }: WorldThread): object {
+  const wait = (): never => {
+    const error = new Error('the simulated world has no Atomics.wait');
+    computer.parts.fail('uncaught error', error);
+    throw error;
+  };
+  return Object.setPrototypeOf({ wait }, Atomics);
 }
 
 const HEAP = { heap_size_limit: 4 * GIB, used_heap_size: 0, total_heap_size: 0, external_memory: 0 };

@@ -37,9 +37,10 @@ export class WorldClock implements Clock {
     const task: Task = { dueMs, number: this.#numbers++, run };
     const queue = this.#queue;
     let at = queue.length;
-    for (let above = queue[(at - 1) >> 1]; above !== undefined && isBefore(task, above); above = queue[(at - 1) >> 1]) {
+    for (; at > 0; at = (at - 1) >> 1) {
+      const above = queue[(at - 1) >> 1] as Task;
+      if (isBefore(above, task)) break;
       queue[at] = above;
-      at = (at - 1) >> 1;
     }
     queue[at] = task;
     return () => {
@@ -83,15 +84,15 @@ export class WorldClock implements Clock {
 
   #take(): Task | undefined {
     const queue = this.#queue;
-    const [first, last] = [queue[0], queue.pop()];
+    const first = queue[0];
+    const last = queue.pop();
     if (last === undefined || last === first) return first;
     let at = 0;
-    for (;;) {
-      const [left, right] = [queue[2 * at + 1], queue[2 * at + 2]];
-      const below = left !== undefined && right !== undefined && isBefore(right, left) ? right : left;
-      if (below === undefined || isBefore(last, below)) break;
-      queue[at] = below;
-      at = 2 * at + (below === left ? 1 : 2);
+    for (let below = 1; below < queue.length; below = 2 * at + 1) {
+      if (below + 1 < queue.length && isBefore(queue[below + 1] as Task, queue[below] as Task)) below += 1;
+      if (isBefore(last, queue[below] as Task)) break;
+      queue[at] = queue[below] as Task;
+      at = below;
     }
     queue[at] = last;
     return first;

@@ -39,6 +39,7 @@ export class WorldComputer implements Computer {
   /** The main threads, by process id. */
   readonly processes = new Map<number, WorldThread>();
   aheadMs = 0;
+  isDrowsy = false;
   #boots = 1;
   #lastPid = 100;
 

@@ -37,6 +37,8 @@ export interface Computer {
   readonly disk: Disk;
   /** How far its wall clock is ahead. */
   aheadMs: number;
+  /** Its timers of 100 ms and more take at least 950 ms. The ticks and empty fetches of an idle server then cost little. */
+  isDrowsy: boolean;
   /** @returns the main thread of a new process */
   spawn(options?: { readonly env?: Record<string, string>; readonly print?: (text: string) => void }): Thread;
   /** Ends all its processes. The disk keeps what was synced, and some of the rest. */

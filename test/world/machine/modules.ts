@@ -1,6 +1,8 @@
 /**
  * Gives each simulated thread its own instance of the product's modules, with that thread's globals and built-in modules. The build has
  * already made functions of most of them (kit/library.ts), so each is compiled once for all threads and seeds.
+ *
+ * The core is pure, so all threads share one instance of it. That is faster: V8 keeps what it has learned about its classes.
  */
 
 import { readFileSync } from 'node:fs';
@@ -31,19 +33,25 @@ export interface Surroundings {
   readonly globals: object;
   /** Modules that are replaced, by their path in `dist` or their name. */
   readonly replaced: Readonly<Record<string, () => unknown>>;
+  /** The time that an `import()` needs for a new module. */
+  readonly loading: () => Promise<void>;
 }
 
-export function loaderOf({ globals, replaced }: Surroundings): (name: string) => unknown {
+const loadCore = loaderOf({ globals: {}, replaced: {}, loading: async () => {} });
+
+export function loaderOf({ globals, replaced, loading }: Surroundings): (name: string) => unknown {
   const loaded = new Map<string, unknown>();
   const create = (name: string): unknown => {
     if (Object.hasOwn(replaced, name)) return replaced[name]?.();
+    if (name.startsWith('core/') && load !== loadCore) return loadCore(name);
     if (!/^(core|runtime|plugins)\//.test(name) && !(name in OWN_PACKAGES)) return loadReal(name);
     const url = DIST + name;
     const require = name === KAFKA_CLIENT ? (one: string) => KAFKA_CLIENT_IMPORTS[one] ?? load(one) : load;
     const importLater = async (specifier: string): Promise<unknown> => {
-      // As with `import()`, the caller finishes first.
-      await null;
-      return load(specifier.startsWith('.') ? new URL(specifier, url).href : specifier);
+      const target = specifier.startsWith('.') ? new URL(specifier, url).href : specifier;
+      // Even with a loaded module, the caller finishes first.
+      await (loaded.has(target) ? null : loading());
+      return load(target);
     };
     return compile(name, globals)(globals)(require, importLater, { url });
   };

@@ -5,6 +5,8 @@ import type { Clock, Thread } from './contracts.ts';
 
 /** Above 0, so that a loop that waits for the time to pass ends. */
 const TURN_MS = 0.01;
+/** Below the second after which the Kafka client begins to doubt its broker. */
+const DROWSY = { fromMs: 100, ms: 950 };
 const DELAY_MS_MAX = 2 ** 31 - 1;
 /** How long a machine has been running when the world begins. */
 const UPTIME_MS = 3_600_000;
@@ -61,7 +63,10 @@ class Timer {
 }
 
 export function timersOf(thread: Thread, handles: Handles) {
-  const delayOf = (ms: number): number => (ms >= 1 && ms <= DELAY_MS_MAX ? Math.trunc(ms) : 1);
+  const delayOf = (ms: number): number => {
+    if (!(ms >= 1 && ms <= DELAY_MS_MAX)) return 1;
+    return Math.trunc(thread.computer.isDrowsy && ms >= DROWSY.fromMs ? Math.max(ms, DROWSY.ms) : ms);
+  };
   const start = (ms: number, repeats: boolean, run: () => void) => new Timer(thread, handles, { ms, repeats }, run);
   const clear = (timer?: Timer | null): void => timer?.close();
   const timers = {
