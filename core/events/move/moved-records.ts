@@ -80,14 +80,22 @@ export function relate({ source, copy, isEqual, mayBeDeleted }: Pair): Relation 
   return copy.origin < source.offset ? 'extra' : 'missing';
 }
 
-/** Whether a topic with these settings may have deleted the record by now. @param isFirst  none before it was found */
+interface Circumstances {
+  readonly nowMs: number;
+  /** No record before it was found. */
+  readonly isFirst: boolean;
+  /** The topic has deleted its records up to the place where this one would be. It went by its own clock at that time, not by `nowMs`. */
+  readonly isTrimmed?: boolean;
+}
+
+/** Whether a topic with these settings may have deleted the record by now. */
 export function mayDelete(
   { retentionMs, retentionBytes, keepHandledMs, cleanup }: Deletion,
   { record: { key }, timeMs }: RecordAtOffset,
-  { nowMs, isFirst }: { readonly nowMs: number; readonly isFirst: boolean },
+  { nowMs, isFirst, isTrimmed = false }: Circumstances,
 ): boolean {
   if (cleanup !== 'delete' && key !== null) return true;
   if (cleanup === 'compact') return false;
   const keepMs = Math.min(retentionMs ?? Infinity, keepHandledMs ?? Infinity);
-  return timeMs < nowMs - keepMs || (retentionBytes !== null && isFirst);
+  return timeMs < nowMs - keepMs || (keepMs < Infinity && isTrimmed) || (retentionBytes !== null && isFirst);
 }

@@ -149,7 +149,8 @@ export class Comparison {
     isFirst: boolean,
   ): Promise<RecordAtOffset | 'deleted' | 'erased'> {
     const { source, target, nowMs } = this.#sides;
-    const mayBeDeleted = mayDelete(target.settings, record, { nowMs: nowMs(), isFirst });
+    const isTrimmed = await copy.isTrimmed();
+    const mayBeDeleted = mayDelete(target.settings, record, { nowMs: nowMs(), isFirst, isTrimmed });
     for (let found = await copy.head(); ; found = await copy.next()) {
       const isEqual = found !== null && isSameRecord(record, found);
       const relation = relate({ source: record, copy: found, isEqual, mayBeDeleted });
@@ -191,11 +192,14 @@ class RecordCursor {
   /** The offset after the last record that was taken. */
   #from: number;
   readonly #end: number;
+  readonly #readStart: () => Promise<number>;
+  #start: number | null = null;
 
   constructor(side: MoveSide, partition: number, { from, end }: { readonly from: number; readonly end: number }) {
     this.#pieces = side.scan(partition, from, end)[Symbol.asyncIterator]();
     this.#from = from;
     this.#end = end;
+    this.#readStart = () => side.startOf(partition);
   }
 
   /** The record that is next; null at the end. */
@@ -212,6 +216,16 @@ class RecordCursor {
   /** Whether the offset is in the gap before the record that `head` has returned. */
   skips(offset: number): boolean {
     return this.#from <= offset && offset < (this.#piece[this.#at]?.offset ?? this.#end);
+  }
+
+  /** Whether retention has removed offsets right before the record that is next. */
+  async isTrimmed(): Promise<boolean> {
+    if (this.#start === null) {
+      // In this order, the start covers all that the scan has missed at its beginning.
+      await this.head();
+      this.#start = await this.#readStart();
+    }
+    return this.#from < this.#start;
   }
 
   take(): void {

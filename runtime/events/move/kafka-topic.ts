@@ -196,10 +196,14 @@ export class KafkaTopic implements MoveSide {
     return this.#offsetsAt(LATEST);
   }
 
+  async startOf(partition: number): Promise<number> {
+    return (await this.#offsetsAt(EARLIEST))[partition] ?? 0;
+  }
+
   async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     if (from >= end) return;
     const committed = new CommittedBatches<RecordAtOffset>();
-    const start = (await this.#offsetsAt(EARLIEST))[partition] ?? 0;
+    const start = await this.startOf(partition);
     let empty = 0;
     // The marker of a record before `end` may come after it.
     for (let at = Math.max(from, start); (committed.waiting?.offset ?? at) < end; ) {

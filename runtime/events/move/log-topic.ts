@@ -36,6 +36,10 @@ export class LogTopic implements MoveSide {
     return await Promise.all(this.#topic.partitions.map(async (one) => (await one.visibleEnd()) ?? one.highWater));
   }
 
+  async startOf(partition: number): Promise<number> {
+    return this.#topic.partition(partition).start;
+  }
+
   /** @throws Error for an event that does not read any more, unless its loss was accepted: a copy without it would not be one */
   async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     // Position notes mean nothing in another log. The groups' offsets carry them.

@@ -17,6 +17,8 @@ export interface MoveSide {
   readonly settings: Deletion & { readonly partitions: number };
   /** By partition, the offset after the last record, now. */
   ends(): Promise<readonly number[]>;
+  /** The offset below which it has deleted all records, now. */
+  startOf(partition: number): Promise<number>;
   /** Whether a transaction is open, whose records are not before `ends` yet. */
   hasOpenTransaction(): Promise<boolean>;
   /** Pieces in the order of the offsets, from the first record at or after `from`, up to `end`. */

@@ -17,6 +17,7 @@ function sideFrom(start: number, settings: Partial<Deletion>): MoveSide {
   });
   return unchecked({
     settings: { retentionMs: null, retentionBytes: null, cleanup: 'delete', ...settings },
+    startOf: async () => start,
     async *scan(_: number, from: number, end: number) {
       yield records.slice(Math.max(start, from), end);
     },
@@ -35,5 +36,24 @@ for (const [who, onKafka, here, deleted] of [
     assert.equal([comparison.events, comparison.deletedThere], [7, deleted]);
   });
 }
+
+async function compareAt(nowMs: number, target: MoveSide): Promise<Comparison> {
+  const sides = { source: sideFrom(0, {}), target, nowMs: () => nowMs, signal: new AbortController().signal };
+  const comparison = new Comparison(sides, 0);
+  await comparison.compare({ source: END, copy: END }).next();
+  return comparison;
+}
+
+for (const limit of [{ keepHandledMs: 100 }, { retentionMs: 100 }])
+  t(`what ${Object.keys(limit)} has deleted counts as deleted, even if the clock is behind now`, async () => {
+    const comparison = await compareAt(0, sideFrom(3, limit));
+    assert.equal([comparison.events, comparison.deletedThere], [7, 3]);
+    assert.is((await comparison.positionOf({ offset: UNREAD, ahead: [] })).offset, UNREAD);
+  });
+
+t('young records that are missing are refused, if retention has not removed them', async () => {
+  const withGap = { ...sideFrom(3, { retentionMs: 100 }), startOf: async () => 0 };
+  for (const target of [withGap, sideFrom(3, {})]) await assert.rejects(compareAt(0, target), /the copy differs/);
+});
 
 t.run();
