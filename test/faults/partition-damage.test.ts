@@ -172,6 +172,26 @@ damage('an unfinished write stays in its file if the disk has no room for a copy
   await log.close();
 });
 
+damage('a takeover on a full disk leaves nothing that the next one takes for damage', async () => {
+  const inner = memoryFileSystem();
+  let isFull = false;
+  const write: FileSystem['write'] = (...args) => {
+    if (isFull) throw systemError('ENOSPC');
+    return inner.write(...args);
+  };
+  const warnings: string[] = [];
+  const open = (epoch: number) =>
+    openLog({ files: { ...inner, write }, epoch, warn: (text) => void warnings.push(text) });
+  await store(await open(1), batch(['a']));
+  isFull = true;
+  const second = await open(2);
+  isFull = false;
+  await store(second, batch(['b']));
+  const third = await open(3);
+  assert.equal([contentOf(third), warnings], [['0 a', '1 b'], []]);
+  await third.close();
+});
+
 damage('a damaged marker is replaced by its copy; without one, its transaction is hidden and reported', async () => {
   for (const isCommit of [true, false]) {
     for (const hasCopy of [true, false]) {

@@ -133,6 +133,8 @@ export class PartitionLog {
   readonly #cleaner: Cleaner;
   readonly #syncedEnd: SyncedEndWriter;
   #growing: Segment | null;
+  /** See `FoundPartition`. */
+  #owesSeal: boolean;
   /** Whether this owner has shown that it writes to the segment that grows. */
   #isWriting = false;
   #endOffset: number;
@@ -178,6 +180,7 @@ export class PartitionLog {
     this.#producers = found.producers;
     this.#segments = found.segments;
     this.#growing = found.growing;
+    this.#owesSeal = found.owesSeal;
     this.#cleanup = found.cleanup;
     this.#endOffset = found.endOffset;
     const { files, directory, onJournalNeeded = () => {} } = options;
@@ -543,6 +546,7 @@ export class PartitionLog {
   /** The segment that takes the next batch. @throws a system error, EpochFencedError, SyncFailedError: nothing was lost */
   #segmentFor(batch: { readonly size: number; readonly next: number; readonly nowMs: number }): Segment {
     const growing = this.#growing;
+    if (this.#owesSeal) this.#sealLate(batch.nowMs);
     if (growing === null) return this.#begin(batch.nowMs);
     if (!this.#isWriting) this.#claim(growing);
     const segmentBytesMax = Math.min(
@@ -627,6 +631,7 @@ export class PartitionLog {
     this.#beginWriting(segment);
     this.#segments.push(segment);
     this.#growing = segment;
+    this.#owesSeal = false;
     this.#sync.touchDirectory();
     return segment;
   }
@@ -658,6 +663,17 @@ export class PartitionLog {
     this.#growing = null;
     this.#isWriting = false;
     this.#reader.adopt(segment);
+  }
+
+  /** Before a second segment begins: the next opening would take two segments without a checkpoint for damage. */
+  #sealLate(nowMs: number): void {
+    const [{ files }, segment] = [this.#place, this.#segments.at(-1)];
+    files.checkFence();
+    if (segment === undefined) return;
+    sealSegment(
+      { files, segment, producers: this.#producers },
+      { sealed: this.#segments, cleanup: this.#cleanup, nowMs },
+    );
   }
 
   /** Prepares the growing segment for the next opening. A failure here only makes that slower. */

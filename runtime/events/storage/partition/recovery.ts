@@ -50,6 +50,8 @@ export interface FoundPartition {
   readonly segments: Segment[];
   /** The last of them, if the owner may continue it. Its file is closed. */
   readonly growing: Segment | null;
+  /** Whether the last one must not grow, but the disk had no room for the files that seal it. */
+  readonly owesSeal: boolean;
   readonly cleanup: CleanupOffsets;
   readonly endOffset: number;
   readonly epochs: LeaderEpochs;
@@ -70,6 +72,7 @@ export async function openPartition(takeover: Takeover): Promise<FoundPartition>
     return {
       segments: [],
       growing: null,
+      owesSeal: false,
       cleanup: { ...NO_CLEANUP },
       endOffset: 0,
       epochs,
@@ -101,6 +104,7 @@ class Recovery {
   #markers: PlacedMarker[] = [];
   /** Whether the last segment has bytes that must neither be cut off nor written over. */
   #mustSeal = false;
+  #owesSeal = false;
 
   constructor(takeover: Takeover, survey: PartitionSurvey, isSameOwner: boolean) {
     this.#takeover = takeover;
@@ -128,7 +132,14 @@ class Recovery {
     const sealed = isClosed || isUnsettled ? this.#segments.slice(0, -1) : this.#segments;
     if (isRebuilt || sealed.some(({ facts }) => facts.abortedChecksum === undefined)) this.#checkpoint(sealed, cleanup);
     const growing = isUnsettled ? await this.#settle(last, cleanup) : isClosed ? last : null;
-    return { segments: this.#segments, growing, cleanup, endOffset, producers: this.#producers };
+    return {
+      segments: this.#segments,
+      growing,
+      owesSeal: this.#owesSeal,
+      cleanup,
+      endOffset,
+      producers: this.#producers,
+    };
   }
 
   #tidy(): void {
@@ -306,7 +317,7 @@ class Recovery {
     if (continues) quietly(() => restSegment(sealing));
     else {
       place.files.removeCleanShutdown();
-      quietly(() => sealSegment(sealing, { sealed: this.#segments, cleanup, nowMs }));
+      this.#owesSeal = !quietly(() => sealSegment(sealing, { sealed: this.#segments, cleanup, nowMs }));
     }
     if (forceSync) await settled((done) => files.syncDirectory(place.files.directory, done));
     if (continues && forceSync) this.#writeSyncedEnd(segment);
