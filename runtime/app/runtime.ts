@@ -48,6 +48,7 @@ import {
   checkConsumerOptions,
 } from '../events/topics/consume/consumer-options.ts';
 import type { DeliverySource } from '../events/topics/consume/delivery-source.ts';
+import type { MemberSource } from '../events/topics/consume/member-source.ts';
 import { OpenConsumers } from '../events/topics/consume/open-consumers.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { BrokerLags } from '../events/topics/groups/broker-lags.ts';
@@ -496,6 +497,12 @@ export class Runtime extends CoordinatedOperations {
   /** @internal @throws RangeError, as `consumer` does */
   async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
     this.#checkGroup(topic, options.group);
+    const member = await this.#joinAsMember(topic, options);
+    this.#places?.addConsumer(`consumer ${options.group} of topic ${topic}`, member);
+    return member;
+  }
+
+  async #joinAsMember(topic: string, options: ConsumerOptions): Promise<MemberSource> {
     const external = this.#external(topic);
     if (external !== null) return await this.#externalTopics.join(external, options);
     const [{ joinAsSource }, log] = await Promise.all([

@@ -286,6 +286,54 @@ t('events that a group has handled out of order are not delivered again, in eith
   assert.equal(await work([], 7), [1, 4, 7]);
 });
 
+for (const [from, to] of [
+  ['log', 'kafka'],
+  ['kafka', 'log'],
+] as const)
+  t(`a move to ${to} waits for a consume's running work, and holds the rest, so no event comes twice`, async () => {
+    await restart(from);
+    let finish = (): void => {};
+    const finished = new Promise<void>((resolve) => (finish = resolve));
+    const got: unknown[] = [];
+    const consume = () =>
+      app
+        .consume('orders', { group: 'books', stopTimeoutMs: 120_000 }, ({ data }) => got.push(data) && finished)
+        .subscribe();
+    await app.publish(
+      'orders',
+      [1, 2, 3].map((number) => event('ada', number)),
+    );
+    consume();
+    await eventually(() => got.length === 1);
+    const moved = moveAll(to);
+    await eventually(() => lines.some((line) => line.startsWith('consumer books of topic orders gets no more events')));
+    finish();
+    await moved;
+    assert.equal(got, [1]);
+    await restart(to);
+    consume();
+    await eventually(() => got.includes(3));
+    assert.equal(got, [1, 2, 3]);
+  });
+
+t('after --abort, consumers go on with the events that the move has held back', async () => {
+  await restart('kafka');
+  await app.publish(
+    'orders',
+    [1, 2].map((number) => event('ada', number)),
+  );
+  await moveAll('log');
+  const got: unknown[] = [];
+  app.consume('orders', { group: 'books' }, ({ data }) => got.push(data)).subscribe();
+  const consumer = await app.consumer('orders', { group: 'audit' });
+  consumer.deliveries$.subscribe(({ event }) => got.push(event.data));
+  await moveAll('log');
+  assert.equal(got, []);
+  assert.match(await events('move', '--abort'), /^0 /);
+  await eventually(() => got.length === 4);
+  assert.equal(got.toSorted(), [1, 1, 2, 2]);
+});
+
 t('a key that Kafka has deleted and forgotten does not come back with the move', async () => {
   flow = { topics: { prices: { partitions: 1, cleanup: 'compact' } } };
   await restart('log');

@@ -1,6 +1,6 @@
 /**
  * Makes a process obey what `events move` has stored (core/events/move/topic-moves.ts): at a start, a reload, and each step of a move.
- * The event log closes the topics that are elsewhere, and the pipelines are held while the configuration names a side that is closed.
+ * The event log closes the topics that are elsewhere, and pipelines and consumers are held while the configuration names a side that is closed.
  */
 
 import {
@@ -25,8 +25,10 @@ import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { DRAIN_TIMEOUT_MS } from '../../events/pipeline/running/lifecycle/lifecycle.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../events/shared/seams.ts';
+import type { MemberSource } from '../../events/topics/consume/member-source.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
 import type { Log } from '../../kit/logger.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
 
 const NAMED_MAX = 5;
 
@@ -46,6 +48,9 @@ export class TopicPlaces {
   readonly #znodes: EventZnodes;
   /** Topics in Kafka with a namesake in the event log that no move has noted. */
   readonly #namesakes = new Set<string>();
+  /** With their names for the log. */
+  readonly #consumers = new Map<MemberSource, string>();
+  #holdsConsumers = false;
   #isBusy = false;
 
   constructor(options: TopicPlacesOptions) {
@@ -65,6 +70,13 @@ export class TopicPlaces {
 
   hasNamesake(topic: string): boolean {
     return this.#namesakes.has(topic);
+  }
+
+  /** A move holds it, because what it finished after the last copy would come again on the new side. */
+  addConsumer(name: string, consumer: MemberSource): void {
+    this.#consumers.set(consumer, name);
+    void consumer.ended.then(() => this.#consumers.delete(consumer));
+    if (this.#holdsConsumers) void consumer.hold();
   }
 
   /** Lets one command run at a time. @returns how to end its turn */
@@ -117,12 +129,33 @@ export class TopicPlaces {
     const reason = holdReason(moves, sidesOf(pipelines.config));
     if (reason !== null && reason !== pipelines.heldFor) this.#options.log('warn', reason);
     try {
-      if (reason !== null) await pipelines.hold(reason, { drainMs, signal });
+      if (reason !== null) {
+        // First, because their running work may still publish.
+        await raceAbort(this.#holdConsumers(), signal);
+        await pipelines.hold(reason, { drainMs, signal });
+      }
     } finally {
       await (await this.#options.eventLog?.())?.followMoves(moves);
     }
-    if (reason === null) await pipelines.endHold();
+    if (reason !== null) return moves;
+    await pipelines.endHold();
+    this.#holdsConsumers = false;
+    for (const consumer of this.#consumers.keys()) consumer.endHold();
     return moves;
+  }
+
+  async #holdConsumers(): Promise<void> {
+    const isNew = !this.#holdsConsumers;
+    this.#holdsConsumers = true;
+    const hold = async ([consumer, name]: [MemberSource, string]): Promise<void> => {
+      if (isNew) this.#options.log('warn', `${name} gets no more events until the restart, or events move --abort`);
+      if (await consumer.hold()) return;
+      this.#options.log(
+        'warn',
+        `${name} has not finished its work within stopTimeoutMs, so it may get those events again after the move`,
+      );
+    };
+    await Promise.all(Array.from(this.#consumers, hold));
   }
 
   /** MirrorMaker may still copy such a topic, so it stays open. The start does not wait for Kafka. */

@@ -52,7 +52,7 @@ export class ExternalTopics {
   }
 
   /** Resolves once the member has its first assignment. */
-  async join({ topic, decode, life$ }: OpenExternalTopic, options: ConsumerOptions): Promise<DeliverySource> {
+  async join({ topic, decode, life$ }: OpenExternalTopic, options: ConsumerOptions): Promise<MemberSource> {
     const { group, from = 'start', prefetchBytes } = options;
     const { member, seek } = topic.join(group, { from, prefetchBytes });
     const source: MemberSource = new MemberSource({

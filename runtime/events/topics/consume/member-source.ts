@@ -2,9 +2,11 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { BrokerMember } from '../../../../core/hooks/steps.ts';
+import { untilAborted } from '../../../kit/race-abort.ts';
 import type { EventLog } from '../event-log.ts';
-import type { ConsumerOptions } from './consumer-options.ts';
+import { type ConsumerOptions, STOP_TIMEOUT_MS } from './consumer-options.ts';
 import type { DeliverySource } from './delivery-source.ts';
+import { settlesWithin } from './open-consumers.ts';
 
 /** Gives pulled events the data that their schema decodes. */
 export type Decode = (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
@@ -14,6 +16,13 @@ interface MemberParts extends Pick<DeliverySource, 'lag' | 'seek' | 'close'> {
   readonly decode: Decode;
   /** Makes the member await `finish` before a rebalance takes a partition. */
   readonly onLeaving: (finish: (partition: number) => Promise<void>) => void;
+}
+
+interface Hold {
+  /** The partitions in which the reader may still be working. */
+  readonly busy: Set<number>;
+  readonly idle: AbortController;
+  readonly over: AbortController;
 }
 
 export class MemberSource implements DeliverySource {
@@ -28,6 +37,9 @@ export class MemberSource implements DeliverySource {
   #leaving: readonly number[] = [];
   #listener = (): void => {};
   #isTelling = false;
+  /** The reader's time for a handover. Null: it is no `consume`, and hands nothing over. */
+  #handoverMs: number | null = null;
+  #hold: Hold | null = null;
   #commits: Promise<unknown> = Promise.resolve();
 
   constructor(parts: MemberParts) {
@@ -47,7 +59,8 @@ export class MemberSource implements DeliverySource {
   async pull(max: number): Promise<readonly Delivery[] | null> {
     const pulled = await this.#parts.member.pull(max);
     if (pulled === null) this.end();
-    return pulled === null ? null : await this.#parts.decode(pulled);
+    if (pulled === null || (this.#hold !== null && !(await this.#outlivesHold(this.#hold)))) return null;
+    return await this.#parts.decode(pulled);
   }
 
   isOut(delivery: Delivery): boolean {
@@ -70,6 +83,7 @@ export class MemberSource implements DeliverySource {
   }
 
   handOverWithin(ms: number): void {
+    this.#handoverMs = ms;
     this.#parts.onLeaving((partition) => {
       let timer: NodeJS.Timeout | undefined;
       return new Promise<void>((resolve) => {
@@ -81,11 +95,38 @@ export class MemberSource implements DeliverySource {
   }
 
   leaving(): readonly number[] {
-    return this.#leaving;
+    return this.#hold !== null && this.#handoverMs !== null ? this.partitions() : this.#leaving;
   }
 
   release(partitions: readonly number[]): void {
-    for (const partition of partitions) this.#handovers.get(partition)?.();
+    for (const partition of partitions) {
+      this.#handovers.get(partition)?.();
+      this.#hold?.busy.delete(partition);
+    }
+    if (this.#hold?.busy.size === 0) this.#hold.idle.abort();
+  }
+
+  /**
+   * Until `endHold`, the reader gets no events, and a `consume` starts none of those that it has. Idempotent.
+   * @returns false if the running work of a `consume` is not committed within its time for a handover
+   */
+  async hold(): Promise<boolean> {
+    this.#hold ??= { busy: new Set(this.partitions()), idle: new AbortController(), over: new AbortController() };
+    const { idle } = this.#hold;
+    this.#onChange();
+    const ms = this.#handoverMs;
+    const committed = Promise.race([ms === null ? null : untilAborted(idle.signal), this.ended]).then(() =>
+      this.committed(),
+    );
+    return await settlesWithin(committed, ms ?? STOP_TIMEOUT_MS);
+  }
+
+  endHold(): void {
+    if (this.#hold === null) return;
+    this.#hold.idle.abort();
+    this.#hold.over.abort();
+    this.#hold = null;
+    this.#onChange();
   }
 
   onChange(listener: () => void): void {
@@ -97,6 +138,10 @@ export class MemberSource implements DeliverySource {
     return this.#parts.close();
   }
 
+  #outlivesHold({ over }: Hold): Promise<boolean> {
+    return Promise.race([untilAborted(over.signal).then(() => true), this.ended.then(() => false)]);
+  }
+
   #onChange(): void {
     for (const [partition, release] of this.#handovers) {
       if (this.partitions().includes(partition)) continue;
@@ -104,6 +149,7 @@ export class MemberSource implements DeliverySource {
       release();
     }
     this.#leaving = [...this.#handovers.keys()];
+    if (this.#hold !== null) this.release([...this.#hold.busy].filter((one) => !this.partitions().includes(one)));
     if (this.#isTelling) return;
     this.#isTelling = true;
     // Later, because the group is in the middle of moving partitions.
@@ -119,7 +165,7 @@ export async function joinAsSource(
   topic: string,
   { group, from, prefetchBytes }: ConsumerOptions,
   decode: Decode,
-): Promise<DeliverySource> {
+): Promise<MemberSource> {
   const member = await log.join(topic, group, {
     ...(from === undefined ? {} : { from }),
     ...(prefetchBytes === undefined ? {} : { prefetchBytes }),
