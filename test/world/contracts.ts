@@ -7,6 +7,7 @@
 
 import type { App } from '../../runtime/app/index.ts';
 import type { Prng } from '../simulation/prng.ts';
+import type { History } from './auditor/history.ts';
 import type { Clock, Computer, Thread } from './machine/contracts.ts';
 import type { Network } from './machine/network.ts';
 
@@ -92,6 +93,8 @@ export interface Host {
   /** Has `isAlive`, `sleep` and `now`. */
   readonly thread: Thread;
   readonly release: Release;
+  /** Whether it only starts, reads and cancels work, and runs no handlers. */
+  readonly isWeb: boolean;
   /** Pass it to `defineApp`. */
   readonly log: (level: string, text: string) => void;
 }
@@ -122,6 +125,8 @@ export interface Service {
   readonly name: string;
   /** Replace it while the service is down, to move to another machine. */
   computer: Computer;
+  /** See `Host.isWeb`. It applies to the next process. */
+  isWeb: boolean;
   readonly running: Running | null;
   /** Ends the process, runs `meanwhile`, and starts the next. Resolves once that is ready or has ended. Calls may overlap. */
   restart(how: 'stop' | 'kill', meanwhile?: () => Promise<void>): Promise<void>;
@@ -152,6 +157,7 @@ export type News =
 
 /** One for each play of a story. Steps of work and operations reach their own side of it through `World.auditor`. */
 export interface Auditor {
+  readonly history: History;
   /** Defines the app in a new process, without starting it. */
   program(host: Host): Program;
   hear(news: News): void;

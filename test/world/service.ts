@@ -1,6 +1,18 @@
 /** Runs the app in one process after another, as a service manager does. */
 
-import type { Auditor, Host, Library, Outcome, Program, Running, Service, Site, World } from './contracts.ts';
+import {
+  type Auditor,
+  type Host,
+  type Library,
+  type Outcome,
+  type Program,
+  type Running,
+  type Service,
+  type Site,
+  Violation,
+  type World,
+} from './contracts.ts';
+import { meetsOutage } from './excuses.ts';
 import type { Computer, Thread } from './machine/contracts.ts';
 
 /** A process that has ended by itself, or could not start, is started again after this time. */
@@ -19,13 +31,13 @@ class Life implements Running {
   readonly ended: Promise<void>;
   state: 'starting' | 'ready' | 'stopping' | 'stopped' = 'starting';
 
-  constructor(thread: Thread, { site, auditor, note }: ServiceParts) {
+  constructor(thread: Thread, isWeb: boolean, { site, auditor, note }: ServiceParts) {
     const log = (level: string, text: string): void => {
       if (!thread.isAlive) return;
       note(`${nameOf(thread)} ${level}: ${text}`);
       auditor().hear({ type: 'log', running: this, level, text });
     };
-    this.host = { library: libraryOf(thread), thread, release: site.release, log };
+    this.host = { library: libraryOf(thread), thread, release: site.release, isWeb, log };
     this.ended = new Promise((resolve) => thread.onEnd(() => resolve()));
     this.program = auditor().program(this.host);
   }
@@ -54,6 +66,7 @@ class Life implements Running {
 export class AppService implements Service {
   readonly name: string;
   computer: Computer;
+  isWeb = false;
   /** Why the last start has failed. */
   startFailure: unknown = null;
   readonly #parts: ServiceParts;
@@ -91,7 +104,7 @@ export class AppService implements Service {
     if (this.#life !== null || this.#holds > 0) return;
     const { clock, note } = this.#parts;
     const thread: Thread = this.computer.spawn({ print: (text) => note(`${nameOf(thread)}: ${text.trimEnd()}`) });
-    const life = new Life(thread, this.#parts);
+    const life = new Life(thread, this.isWeb, this.#parts);
     this.#life = life;
     thread.onEnd(() => {
       this.#life = null;
@@ -101,20 +114,22 @@ export class AppService implements Service {
       clock.later(RESTART_MS, () => this.#start());
     });
     this.#enter(life, 'starting');
+    const began = clock.nowMs;
     const waiting = this.#onStarted.splice(0);
     void life
       .call(({ app }) => app.start())
       .then((outcome) => {
-        this.#onStart(life, outcome);
+        this.#onStart(life, outcome, began);
         for (const resolve of waiting) resolve();
       });
   }
 
-  #onStart(life: Life, outcome: Outcome<void>): void {
+  #onStart(life: Life, outcome: Outcome<void>, began: number): void {
     if (outcome.type === 'unknown' || life.state !== 'starting') return;
     this.startFailure = outcome.type === 'threw' ? outcome.error : null;
     if (outcome.type === 'returned') return this.#enter(life, 'ready');
     life.host.log('error', `the start has failed: ${outcome.error}`);
+    this.#failWithoutOutage('a start fails only in an outage', began, String(outcome.error));
     life.host.thread.kill();
   }
 
@@ -122,11 +137,28 @@ export class AppService implements Service {
     if (life.state === 'stopping') return;
     const { thread, log } = life.host;
     this.#enter(life, 'stopping');
-    this.#parts.clock.later(STOP_MS, () => thread.kill());
+    const { clock } = this.#parts;
+    const began = clock.nowMs;
+    clock.later(STOP_MS, () => {
+      if (thread.isAlive) this.#failWithoutOutage('a stop hangs only in an outage', began, nameOf(thread));
+      thread.kill();
+    });
     const outcome = await life.call(({ app }) => app.stop());
-    if (outcome.type === 'threw') log('error', `the stop has failed: ${outcome.error}`);
+    if (outcome.type === 'threw') {
+      log('error', `the stop has failed: ${outcome.error}`);
+      this.#failWithoutOutage('a stop fails only in an outage', began, String(outcome.error));
+    }
     if (outcome.type === 'returned' && outcome.value) life.state = 'stopped';
     thread.kill();
+  }
+
+  /** The clock fails the seed with what a task throws. */
+  #failWithoutOutage(rule: string, began: number, detail: string): void {
+    const { clock, auditor } = this.#parts;
+    if (meetsOutage(auditor(), { began, ended: clock.nowMs })) return;
+    clock.later(0, () => {
+      throw new Violation(rule, detail);
+    });
   }
 
   #enter(life: Life, state: 'starting' | 'ready' | 'stopping'): void {

@@ -2,8 +2,10 @@
 
 import type { SiteKind, StepKinds } from './contracts.ts';
 import { FAULTS } from './faults.ts';
+import { BACKUPS } from './operations/backups.ts';
 import { DATA_OPERATIONS } from './operations/data.ts';
 import { RELEASES } from './operations/releases.ts';
+import { WEB_OPERATIONS } from './operations/web.ts';
 import { KAFKA_SITE } from './sites/kafka.ts';
 import { LOG_SITE } from './sites/log.ts';
 import { OUTAGES_OF_BACKENDS } from './sites/outages.ts';
@@ -11,6 +13,14 @@ import { WORK } from './work/index.ts';
 
 export { createAuditor } from './work/index.ts';
 
-export const STEP_KINDS: StepKinds = { ...WORK, ...RELEASES, ...DATA_OPERATIONS, ...FAULTS, ...OUTAGES_OF_BACKENDS };
+export const STEP_KINDS: StepKinds = {
+  ...WORK,
+  ...RELEASES,
+  ...DATA_OPERATIONS,
+  ...BACKUPS,
+  ...WEB_OPERATIONS,
+  ...FAULTS,
+  ...OUTAGES_OF_BACKENDS,
+};
 
 export const SITES: Readonly<Record<string, SiteKind>> = { log: LOG_SITE, kafka: KAFKA_SITE };

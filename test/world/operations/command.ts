@@ -1,45 +1,69 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
-import { Violation, type World } from '../contracts.ts';
+import { type Running, Violation, type World } from '../contracts.ts';
+import { meetsOutage } from '../excuses.ts';
 import type { Thread } from '../machine/contracts.ts';
+import { operatorOf } from './operator.ts';
+import { isRightRefusal } from './refusals.ts';
 
 type Sockets = typeof import('../../../runtime/ensemble/admin/admin-sockets.ts');
 type Program = typeof import('../../../runtime/app/cli/program.ts');
 
 const LOOK_MS = 200;
+/** Far more than any outage, and the retries after it. */
+const COMMAND_MS_MAX = 10 * 60_000;
 
 /**
- * Waits until a process is ready, and sends the command there.
+ * Waits until a process is ready, and sends the command there. A failure that refusals.ts does not allow fails the seed.
  * @returns whether it has succeeded. One that has not may still have had an effect
  */
 export async function runCommand(world: World, words: readonly string[]): Promise<boolean> {
-  const { computer, pid } = await readyThread(world);
+  const { auditor, clock } = world;
+  const running = await readyProcess(world);
+  const [command, began, wasMoving] = [words.join(' '), clock.nowMs, operatorOf(world).isMoving];
+  const wasGuest = !takesCommands(running);
+  world.note(`threadkeeper ${command}`);
+  const { exitCode, output } = await execute(world, running.host.thread, words);
+  if (exitCode === 0 || exitCode === null) return exitCode === 0;
+  const span = { began, ended: clock.nowMs };
+  const situation = {
+    ...span,
+    history: auditor.history,
+    isProcessGone: wasGuest || !running.isReady || !takesCommands(running),
+    meetsOutage: meetsOutage(auditor, span),
+    isMoving: wasMoving || operatorOf(world).isMoving,
+  };
+  if (isRightRefusal(command, output, situation)) return false;
+  throw new Violation(`a command fails only as the manual says (${words.slice(0, 2).join(' ')})`, output);
+}
+
+/** The exit code is null if a power cut has ended the command. */
+async function execute(world: World, { computer, pid }: Thread, words: readonly string[]) {
+  let output = '';
   const print = (text: string): void => {
     world.note(`command: ${text}`);
-    // Only the product has written to the old topics, so deleting them cannot be the remedy.
-    if (words.includes('--from') && text.includes('the copy differs'))
-      world.fail(new Violation('a move back accepts the topics that it has left', text));
+    output += text;
   };
   const thread = computer.spawn({ print });
-  world.note(`threadkeeper ${words.join(' ')}`);
   const argv = ['node', 'threadkeeper', ...words, '--pid', String(pid)];
   const exitCode = await new Promise<number | null>((resolve, reject) => {
     thread.onEnd(() => resolve(null));
+    thread.later(COMMAND_MS_MAX, () => reject(new Violation('a command ends', words.join(' '))));
     thread.load<Program>('runtime/app/cli/program.js').runProgram(argv, null).then(resolve, reject);
   });
   thread.kill();
-  return exitCode === 0;
+  return { exitCode, output };
 }
 
 /** A guest in a data directory does not. */
-function takesCommands(thread: Thread): boolean {
+function takesCommands({ host: { thread } }: Running): boolean {
   const sockets = thread.load<Sockets>('runtime/ensemble/admin/admin-sockets.js').listSockets();
   return sockets.some(({ pid }) => pid === thread.pid);
 }
 
-async function readyThread({ site, clock }: World) {
+async function readyProcess({ site, clock }: World): Promise<Running> {
   for (;;) {
-    const ready = site.services.flatMap(({ running }) => (running?.isReady ? running.host.thread : []));
+    const ready = site.services.flatMap(({ running }) => (running?.isReady && !running.host.isWeb ? running : []));
     const serving = ready.filter(takesCommands);
     if (ready.length > 0) return clock.chance.pick(serving.length > 0 ? serving : ready);
     await clock.sleep(LOOK_MS);

@@ -14,6 +14,17 @@ export function isOnLog({ config }: Release): boolean {
   return (propertiesOf(config.propagator).use ?? 'log') === 'log';
 }
 
+/** The names after a rename. Null if the pipeline cannot be renamed now. */
+export function renamed({ site, mix }: World, pipeline: string, isBack: boolean): Release['names'] | null {
+  const { names, version } = site.release;
+  // `formerly` takes one name, so the last rename must have arrived.
+  const isRolledOut = site.services.every(({ running }) => running?.isReady && running.host.release === site.release);
+  if (!isRolledOut || !pipelinesOf(mix, version).includes(pipeline)) return null;
+  const earlier = names[pipeline] ?? [pipeline];
+  const name = (isBack ? earlier.at(-2) : undefined) ?? `${pipeline}-${earlier.length + 1}`;
+  return { ...names, [pipeline]: [...earlier, name] };
+}
+
 export const RELEASES: StepKinds = {
   deploy: stepKind({
     type: 'operation',
@@ -29,14 +40,8 @@ export const RELEASES: StepKinds = {
     type: 'operation',
     pick: (chance, mix) => ({ pipeline: chance.pick(pipelinesOf(mix)), isBack: chance.chance(0.3) }),
     async play({ pipeline, isBack }, world) {
-      const { release, services } = world.site;
-      const { names, version } = release;
-      // `formerly` takes one name, so the last rename must have arrived.
-      const isRolledOut = services.every(({ running }) => running?.isReady && running.host.release === release);
-      if (!isRolledOut || !pipelinesOf(world.mix, version).includes(pipeline)) return;
-      const earlier = names[pipeline] ?? [pipeline];
-      const name = (isBack ? earlier.at(-2) : undefined) ?? `${pipeline}-${earlier.length + 1}`;
-      await rollOut(world, { names: { ...names, [pipeline]: [...earlier, name] } });
+      const names = renamed(world, pipeline, isBack);
+      if (names !== null) await rollOut(world, { names });
     },
   }),
   retention: stepKind({

@@ -2,6 +2,7 @@
 
 import { Prng } from '../../simulation/prng.ts';
 import type { SiteKind } from '../contracts.ts';
+import { BACKUPS } from '../operations/backups.ts';
 
 export const LOG_SITE: SiteKind = {
   weight: 3,
@@ -11,9 +12,9 @@ export const LOG_SITE: SiteKind = {
     const host = computer('host');
     // A small disk has smaller segments, and other thresholds.
     host.disk.capacityBytes = chance.pick([2 ** 28, 2 ** 36]);
-    const hasGuest = chance.chance(0.25);
+    const hasGuest = chance.chance(mix.kinds.includes('web-first') ? 0.5 : 0.15);
     // In a backup, replicas block until all have arrived, which simulated threads cannot.
-    const replicas = chance.chance(0.2) && !mix.kinds.includes('backup') ? 3 : 1;
+    const replicas = chance.chance(0.2) && !mix.kinds.some((kind) => kind in BACKUPS) ? 3 : 1;
     note(`the site has ${JSON.stringify({ capacityBytes: host.disk.capacityBytes, hasGuest, replicas })}`);
     return { computers: hasGuest ? [host, host] : [host], config: replicas === 1 ? {} : { ensemble: { replicas } } };
   },

@@ -9,6 +9,7 @@ import { BackupWriter } from './writer.ts';
 
 const { settings, dataDir, env, port, credentialsPort }: WriterData = workerData;
 const source = credentialsPort === null ? null : openControl<CredentialsSource>(credentialsPort);
-const location = await openLocation({ ...settings, env, credentials: source && (() => source.call('get')) });
-const writer = new BackupWriter({ ...settings, location, dataDir, claim: readClaim(dataDir, settings.to) });
-exposeControl(writer, port);
+// Not awaited at the top level, which the simulated threads of test/world cannot do. A rejection ends the thread with an error.
+void openLocation({ ...settings, env, credentials: source && (() => source.call('get')) }).then((location) =>
+  exposeControl(new BackupWriter({ ...settings, location, dataDir, claim: readClaim(dataDir, settings.to) }), port),
+);

@@ -1,0 +1,51 @@
+/** When a command may fail. Each row has a refusal that the manual names, and the situation in which it is right. */
+
+import { type History, possible, type Span } from '../auditor/history.ts';
+
+export interface Situation extends Span {
+  readonly history: History;
+  /** Whether the process has ended or begun to stop meanwhile, or is a guest in its data directory. */
+  readonly isProcessGone: boolean;
+  readonly meetsOutage: boolean;
+  readonly isMoving: boolean;
+}
+
+interface Refusal {
+  /** Matches the command's words. */
+  readonly of: RegExp;
+  readonly says: RegExp;
+  when(situation: Situation): boolean;
+}
+
+const ANY = /(?:)/;
+const always = (): boolean => true;
+
+function hasErased({ history }: Situation): boolean {
+  return possible(history, 'erase').length > 0;
+}
+
+const REFUSALS: readonly Refusal[] = [
+  // Only the product has written to the old topics, so no fault makes it right to ask for their deletion.
+  {
+    of: ANY,
+    says: /^(?!.*the copy differs.*)/s,
+    when: ({ isProcessGone, meetsOutage }) => isProcessGone || meetsOutage,
+  },
+
+  // docs/topics.md
+  { of: /^events grow/, says: /can only grow, not to/, when: always },
+  { of: /^events grow/, says: /has not read \d+ events/, when: always },
+  { of: /^events grow/, says: /has moved to/, when: ({ isMoving }) => isMoving },
+
+  // docs/moving-to-kafka.md
+  {
+    of: /^events move --all/,
+    says: /has not skipped all cancelled or erased events/,
+    when: (situation) => hasErased(situation) || possible(situation.history, 'drop').length > 0,
+  },
+  { of: /^events move --all --to/, says: /delete it there/, when: hasErased },
+];
+
+export function isRightRefusal(command: string, output: string, situation: Situation): boolean {
+  return REFUSALS.some(({ of, says, when }) => of.test(command) && says.test(output) && when(situation));
+}
