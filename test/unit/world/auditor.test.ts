@@ -12,6 +12,7 @@ import type {
   Order,
   Posting,
   Run,
+  Save,
   Span,
   Survey,
 } from '../../world/auditor/history.ts';
@@ -38,16 +39,18 @@ function runOf(id: string, phase: string, more: Partial<Run> = {}): Run {
 class Script {
   readonly calls: Call[] = [];
   readonly attempts: Attempt[] = [];
+  readonly saves: Save[] = [];
   readonly surveys: Survey[] = [];
   readonly troubles: Span[] = [];
   readonly restores: History['restores'][number][] = [];
   readonly lives: History['lives'][number][] = [];
   readonly isAlone = true;
-  readonly jumpedMs = 0;
+  readonly jumps: History['jumps'][number][] = [];
   readonly trimmedSince = Infinity;
   readonly onKafkaSince = Infinity;
   hasSchedule = false;
   hasConsumer = false;
+  parks = false;
   #now = 0;
 
   next(ms = 1): Span {
@@ -182,6 +185,12 @@ const CASES: Record<string, Record<string, Case>> = {
       s.post('ab');
       s.read(isBroken ? 'b a' : 'a b');
     },
+    'an event that overtakes a parked one'(s, isBroken) {
+      s.parks = isBroken;
+      s.post('a', { mishap: 'broken' });
+      s.post('b');
+      s.read('b a');
+    },
   },
   'what a read has shown stays': {
     'an older state'(s, isBroken) {
@@ -200,6 +209,11 @@ const CASES: Record<string, Record<string, Case>> = {
     'an early one'(s, isBroken) {
       s.post('a', { delayMs: 100 });
       s.next(isBroken ? 1 : 100);
+      s.work('a', 'handle');
+    },
+    'an early one before the clock jumps'(s, isBroken) {
+      s.post('a', { delayMs: 100 });
+      s.jumps.push({ at: isBroken ? 1000 : s.next().began, byMs: 100 });
       s.work('a', 'handle');
     },
   },
@@ -276,6 +290,14 @@ const CASES: Record<string, Record<string, Case>> = {
       s.work('a', 'handle');
     },
   },
+  'a stream shows a task that runs while it is followed': {
+    'no chunk'(s, isBroken) {
+      const { began } = s.next(3000);
+      s.work('a', isBroken ? 'task' : 'handle');
+      s.next(3000);
+      s.call('follow', {}, { began, value: [] });
+    },
+  },
   'a stream has each chunk once, and in order': {
     'a repeat without a reset'(s, isBroken) {
       const chunk = (type: string, data: unknown) => ({ id: `${data}`, task: 'a', type, data });
@@ -298,6 +320,22 @@ const CASES: Record<string, Record<string, Case>> = {
       s.start('a');
       s.start('b', { ifOpen: isBroken ? 'update' : 'ignore' });
       s.call('result', {}, { pipeline: 'mail', value: { type: 'done', result: { id: 'a' } } });
+    },
+  },
+  'a result belongs to the start that its caller waits for': {
+    'the result of the job before a dropped start'(s, isBroken) {
+      s.start('a');
+      s.start('b');
+      const { began } = s.next(100);
+      s.get(runOf('b', 'waiting'));
+      s.call('drop', { id: undefined }, { pipeline: 'mail' });
+      const value: Ending = isBroken ? { type: 'done', result: { id: 'a' } } : { type: 'cancelled' };
+      s.call('result', {}, { pipeline: 'mail', began, value });
+    },
+    'a cancel that nobody has asked for'(s, isBroken) {
+      s.start('a');
+      if (!isBroken) s.cancel();
+      s.call('result', {}, { pipeline: 'mail', value: { type: 'cancelled' } });
     },
   },
   'get reflects each cancel that has resolved': {
@@ -377,6 +415,19 @@ const CASES: Record<string, Record<string, Case>> = {
   'steps, children and undos run one after another': {
     "a child's undo after its parent's": (s, isBroken) => s.work('a', isBroken ? 'refund unpack' : 'unpack refund'),
   },
+  'map runs each item, a few at a time, and keeps the order of the results': {
+    'a third item'(s, isBroken) {
+      s.order('a', { items: 3 });
+      for (const item of isBroken ? [0, 1, 2] : [0, 1]) s.work('a', 'pick', { item, ended: 100 });
+      s.restWithRuns({ order: runOf('a', 'cancelled') });
+    },
+    'results in the order of their ends'(s, isBroken) {
+      s.order('a', { items: 2 });
+      for (const item of [1, 0]) s.work('a', 'pick', { item });
+      const result = { id: 'a', picked: isBroken ? [1, 0] : [0, 1] };
+      s.restWithRuns({ order: runOf('a', 'done', { result }) }, 'acall aemit');
+    },
+  },
   'a failed or cancelled run is undone, and no other': {
     'a step that stays'(s, isBroken) {
       s.order('a');
@@ -453,6 +504,14 @@ const CASES: Record<string, Record<string, Case>> = {
       s.work('a', 'consume');
     },
   },
+  'a large chunk that does not fit on the disk waits': {
+    'one that takes the last space': (s, isBroken) =>
+      s.saves.push({ id: 'a', freeBytes: isBroken ? 2 ** 20 : 2 ** 30, ...s.next() }),
+    'one that fails'(s, isBroken) {
+      if (!isBroken) s.troubles.push(s.next());
+      s.saves.push({ id: 'a', freeBytes: 0, error: 'ENOSPC', ...s.next() });
+    },
+  },
   'a valid call does not fail with a mistake in the code': {
     'a TypeError': (s, isBroken) =>
       s.call('redrive', {}, { outcome: 'unknown', error: isBroken ? 'TypeError' : 'Error' }),
@@ -466,15 +525,15 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'a timer that came due before a start goes before later events': {
-    'an overtaken timer'(s, isBroken) {
+    'a timer that is replaced'(s, isBroken) {
       s.post('a', { timer });
       s.work('a', 'handle');
       s.next(200);
       const { began, ended } = s.next();
       s.lives.push({ began, readyAt: ended, ended: Infinity });
-      s.post('b');
-      s.work('a', 'timer');
-      s.restWith(isBroken ? 'a b a!' : 'a a! b');
+      s.post('b', { timer });
+      s.work('b', 'handle');
+      s.restWith(isBroken ? 'a b b!' : 'a a! b b!');
     },
   },
   'a retry waits no longer than its backoff, whatever the clock says': {

@@ -1,7 +1,7 @@
 /** The app's plain handlers. The ledger has state, entries, timers and tasks, and emits each event to the mirror. */
 
-import { CHUNKS, type Line, type Posting, type Work } from '../auditor/history.ts';
-import { RETRY, TIMEOUT_MS, withoutLastingMishap, writeChunks } from './outside.ts';
+import type { Line, Posting, Work } from '../auditor/history.ts';
+import { RETRY, TIMEOUT_MS, withoutLastingMishap } from './outside.ts';
 import type { Parts } from './program.ts';
 
 /** The casts below are safe: only this app writes its events, timers and state. */
@@ -58,9 +58,8 @@ export function defineLedger({ host, perform, has, settings, named }: Parts) {
       },
 
       async runTask({ key, data }, context) {
-        const work = data as Work;
-        const write = () => writeChunks(host, { count: CHUNKS, waitMs: work.waitMs }, context);
-        await perform(work, { pipeline, key, part: 'task', signal: context.signal }, has('follow') ? write : undefined);
+        const stream = settings.hasStreams ? context : undefined;
+        await perform(data as Work, { pipeline, key, part: 'task', signal: context.signal, stream });
         return 'done';
       },
 

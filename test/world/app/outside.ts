@@ -1,33 +1,54 @@
 /** The services that the app's handlers call. They outlive every process, note each call, and wait and fail as the work asks. */
 
-import type { Attempt, Mishap, Work } from '../auditor/history.ts';
+import { type Attempt, CHUNKS, type Mishap, type Save, type Work } from '../auditor/history.ts';
 import type { Host } from '../contracts.ts';
 
 /** For each attempt. The longest `waitMs` is shorter, but outlasts a stop. */
 export const TIMEOUT_MS = 20_000;
 export const RETRY = { attempts: 4, delayMs: 600, maxDelayMs: 2000 };
+/** A disk that is nearly full still takes smaller commits. */
+const LARGE_CHUNK_LENGTH = 40_000;
+const LONG_WORK_MS = 3000;
 
-export interface Caller extends Pick<Attempt, 'pipeline' | 'key' | 'part'> {
+/** The context of a task or a job. */
+interface Stream {
   readonly signal: AbortSignal;
-  readonly token?: string;
+  readonly resumed: unknown;
+  write(chunk: unknown): void;
+  checkpoint(value: unknown): Promise<void>;
 }
 
-/** Does a piece of work. `body` replaces its wait. */
-export type Perform = (work: Work, caller: Caller, body?: () => Promise<void>) => Promise<void>;
+export interface Caller extends Pick<Attempt, 'pipeline' | 'key' | 'part' | 'item'> {
+  readonly signal: AbortSignal;
+  readonly token?: string;
+  /** The work writes its progress to it. */
+  readonly stream?: Stream | undefined;
+}
+
+/** Does a piece of work. */
+export type Perform = (work: Work, caller: Caller) => Promise<void>;
 
 interface MishapRule {
   /** How many calls it strikes, or all until the repair. */
   readonly calls: number | 'until repaired';
+  readonly retryAfterMs?: number;
   strike(host: Host, signal: AbortSignal): Promise<Error>;
+}
+
+function retryAfter(retryAfterMs: number, usesAttempt: boolean): MishapRule {
+  return {
+    calls: 1,
+    retryAfterMs,
+    strike: async ({ library }) => new library.plugin.RetryLaterError('not ready', retryAfterMs, { usesAttempt }),
+  };
 }
 
 const MISHAPS: Readonly<Record<Exclude<Mishap, 'none'>, MishapRule>> = {
   throws: { calls: 2, strike: async () => new Error('the service is busy') },
   unavailable: { calls: 3, strike: async ({ library }) => new library.plugin.UnavailableError('the service is down') },
-  later: {
-    calls: 1,
-    strike: async ({ library }) => new library.plugin.RetryLaterError('not ready', 3000, { usesAttempt: false }),
-  },
+  later: retryAfter(3000, false),
+  // Restarts and operations fall into this backoff.
+  'much-later': retryAfter(25_000, true),
   hangs: {
     calls: 1,
     strike: ({ thread }, signal) => thread.sleep(10 * TIMEOUT_MS, signal).then(() => new Error('it was never aborted')),
@@ -41,6 +62,7 @@ const MISHAPS: Readonly<Record<Exclude<Mishap, 'none'>, MishapRule>> = {
 
 export class Outside {
   readonly attempts: Attempt[] = [];
+  readonly saves: Save[] = [];
   readonly #stamp: () => number;
   readonly #note: (text: string) => void;
   /** The ids of the work that has met a lasting mishap, and whether that was repaired since. */
@@ -64,15 +86,15 @@ export class Outside {
 
   connect(host: Host): Perform {
     const process = ++this.#processes;
-    return async (work, { signal, token, ...caller }, body) => {
-      const end = this.#begin({ ...caller, id: work.id, token, process });
+    return async (work, { signal, token, stream, ...caller }) => {
+      const mishap = this.#mishapFor(work, caller.part);
+      const end = this.#begin({ ...caller, id: work.id, token, process, retryAfterMs: mishap?.retryAfterMs });
       const onAbort = (): void => end('aborted');
       const forget = host.thread.onEnd(() => end('killed'));
       signal.addEventListener('abort', onAbort);
-      const mishap = this.#mishapFor(work, caller.part);
       try {
         signal.throwIfAborted();
-        if (body !== undefined) await body();
+        if (stream !== undefined) await this.#writeChunks(host, work, stream);
         else if (work.waitMs > 0) await host.thread.sleep(work.waitMs, signal);
         if (mishap !== undefined) throw await mishap.strike(host, signal);
         end('returned');
@@ -82,6 +104,28 @@ export class Outside {
         signal.removeEventListener('abort', onAbort);
       }
     };
+  }
+
+  /** Continues from the checkpoint. Only every second chunk has one, so that a retry also repeats chunks. */
+  async #writeChunks(host: Host, { id, waitMs }: Work, stream: Stream): Promise<void> {
+    const isLarge = waitMs >= LONG_WORK_MS;
+    for (let index = Number(stream.resumed ?? 0); index < CHUNKS; index += 1) {
+      stream.write(String(index).padEnd(isLarge ? LARGE_CHUNK_LENGTH : 0));
+      if (index % 2 === 0) {
+        const saved = stream.checkpoint(index + 1);
+        await (isLarge ? this.#watch(saved, id, host, stream.signal) : saved);
+      }
+      if (waitMs > 0) await host.thread.sleep(waitMs / CHUNKS, stream.signal);
+    }
+  }
+
+  async #watch(saved: Promise<void>, id: string, { thread }: Host, signal: AbortSignal): Promise<void> {
+    const { disk } = thread.computer;
+    const [began, freeBefore] = [this.#stamp(), disk.freeBytes];
+    const error = await saved.then(() => undefined, String);
+    const freeBytes = Math.max(freeBefore, disk.freeBytes);
+    if (!signal.aborted) this.saves.push({ id, began, ended: this.#stamp(), freeBytes, error });
+    await saved;
   }
 
   /** @returns a function that notes its end. Only the first call counts */
@@ -101,7 +145,7 @@ export class Outside {
     if (mishap === 'none') return undefined;
     const rule = MISHAPS[mishap];
     if (rule.calls !== 'until repaired')
-      return this.attempts.filter((one) => one.id === id && one.part === part).length <= rule.calls ? rule : undefined;
+      return this.attempts.filter((one) => one.id === id && one.part === part).length < rule.calls ? rule : undefined;
     if (this.#isAllRepaired || this.#repairs.get(id) === true) return undefined;
     this.#repairs.set(id, false);
     return rule;
@@ -111,22 +155,4 @@ export class Outside {
 /** For a function that has no way to set failing work aside. */
 export function withoutLastingMishap(work: Work): Work {
   return work.mishap === 'throws' || work.mishap === 'unavailable' ? work : { ...work, mishap: 'none' };
-}
-
-/** Writes the numbers below `count` to a stream, from its checkpoint on. */
-export async function writeChunks(
-  { thread }: Host,
-  { count, waitMs }: { readonly count: number; readonly waitMs: number },
-  context: {
-    readonly signal: AbortSignal;
-    readonly resumed: unknown;
-    write(chunk: unknown): void;
-    checkpoint(value: unknown): Promise<void>;
-  },
-): Promise<void> {
-  for (let index = Number(context.resumed ?? 0); index < count; index += 1) {
-    context.write(index);
-    if (index === 0) await context.checkpoint(1);
-    if (waitMs > 0) await thread.sleep(waitMs / count, context.signal);
-  }
 }

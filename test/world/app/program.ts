@@ -64,6 +64,10 @@ export interface Shop extends Program {
   ask(name: string, params: object): Promise<unknown>;
 }
 
+export function parksIn(mix: Mix): boolean {
+  return mix.kinds.includes('release') && pipelinesOf(mix).includes('ledger');
+}
+
 function settingsOf(mix: Mix, version: number) {
   const chance = new Prng(mix.settings);
   const [partitions, concurrency, hasTenantsFirst] = [
@@ -77,9 +81,16 @@ function settingsOf(mix: Mix, version: number) {
     partitions,
     concurrency,
     turns,
-    ignoresSignal: chance.chance(0.4),
+    ignoresSignal: chance.chance(0.75),
     // With these small values, calls outlast a handover, and a backlog stays unread.
-    ledger: { handler: { stopTimeoutMs: chance.pick([200, 10_000]) }, inFlightMax: chance.pick([2, null]) },
+    ledger: {
+      handler: {
+        stopTimeoutMs: chance.pick([200, 200, 200, 10_000]),
+        onPoison: parksIn(mix) ? ('park' as const) : ('dead-letter' as const),
+      },
+      inFlightMax: chance.pick([2, null]),
+    },
+    hasStreams: chance.chance(0.6) || mix.kinds.includes('follow'),
   };
 }
 
@@ -113,6 +124,7 @@ export function defineShop(host: Host, mix: Mix, perform: Perform): Shop {
   const app = library.threadkeeper.defineApp({
     handlers: pipelines.flatMap((name) => plugins.get(name) ?? []),
     config: configOf(host, pipelines, parts.settings),
+    ...(host.isWeb && { pipelines: false }),
     signals: false,
     log,
   });

@@ -1,14 +1,14 @@
-/** The app's jobs and workflows. An order is charged, may wait for an approval, hands over to a child, and is undone if it fails. */
+/** The app's jobs and workflows. An order is charged, picks its items, may wait for an approval, hands over to a child, and is undone if it fails. */
 
 import type { LiveContext, StepCall } from 'threadkeeper/workflow';
-import { CHUNKS, type Order, type OrderPart, type Result, TENANT_SLOTS, type Work } from '../auditor/history.ts';
-import { RETRY, TIMEOUT_MS, writeChunks } from './outside.ts';
+import { type Order, type OrderPart, PICKERS, type Result, TENANT_SLOTS, type Work } from '../auditor/history.ts';
+import { RETRY, TIMEOUT_MS } from './outside.ts';
 import type { Parts } from './program.ts';
 
 export const SCHEDULE_MS = 20_000;
 const PICKUP_MS = 2000;
 
-export function defineQueue({ host, perform, has, settings, named }: Parts, pipeline: 'mail' | 'report') {
+export function defineQueue({ host, perform, settings, named }: Parts, pipeline: 'mail' | 'report') {
   return host.library.workflow.defineJob({
     ...named(pipeline),
     concurrency: settings.concurrency,
@@ -19,8 +19,8 @@ export function defineQueue({ host, perform, has, settings, named }: Parts, pipe
       // The casts in this file are safe: only this app starts its runs.
       const work = data as Work;
       const { key, signal, id: token } = context;
-      const write = () => writeChunks(host, { count: CHUNKS, waitMs: work.waitMs }, context);
-      await perform(work, { pipeline, key, part: 'run', signal, token }, has('follow') ? write : undefined);
+      const stream = settings.hasStreams ? context : undefined;
+      await perform(work, { pipeline, key, part: 'run', signal, token, stream });
       return { id: work.id };
     },
   });
@@ -38,7 +38,11 @@ export function defineTick({ host, perform, named }: Parts) {
 }
 
 /** @returns the action of a step or an undo */
-function actionOf({ perform }: Parts, run: { pipeline: string; key: string; order: Order }, part: OrderPart) {
+function actionOf(
+  { perform }: Parts,
+  run: { pipeline: string; key: string; order: Order; item?: number },
+  part: OrderPart,
+) {
   const { order, ...where } = run;
   const work = order.at === part ? order : { ...order, mishap: 'none' as const };
   return ({ id, signal }: StepCall) => perform(work, { ...where, part, signal, token: id });
@@ -78,6 +82,13 @@ async function isApprovedWithin(ms: number, { race, waitFor, sleep }: LiveContex
   return winner === 'approved';
 }
 
+function pickItems(parts: Parts, order: Order, { key, map, step }: LiveContext): Promise<number[]> {
+  const items = Array.from({ length: order.items ?? 0 }, (_, item) => item);
+  const pick = (item: number) => (call: StepCall) =>
+    actionOf(parts, { pipeline: 'order', key, order, item }, 'pick')(call).then(() => item);
+  return map(items, (item) => step(`pick ${item}`, pick(item)), { concurrency: PICKERS });
+}
+
 export function defineOrder(parts: Parts) {
   const { library, release } = parts.host;
   const children = { shipping: defineShipping(parts), label: defineLabel(parts) };
@@ -93,6 +104,7 @@ export function defineOrder(parts: Parts) {
       const action = (part: OrderPart) => actionOf(parts, { pipeline: 'order', key, order }, part);
       await step('charge', action('charge'), { undo: (_, undoing) => action('refund')(undoing) });
       if (release.version >= 2 && version >= 2) await step('check', action('check'));
+      const picked = await pickItems(parts, order, context);
       const isApproved = order.approvalMs !== null && (await isApprovedWithin(order.approvalMs, context));
       if (order.child !== null)
         await child('ship', children[order.child], order, {
@@ -103,7 +115,7 @@ export function defineOrder(parts: Parts) {
       emit('announce', 'mirror', { type: 'announced', partitionkey: key, data: `${order.id}emit` });
       await step('finish', action('finish'));
       if (order.isDeclined) throw new library.plugin.NonRetryableError('declined');
-      return { id: order.id, isApproved };
+      return { id: order.id, isApproved, picked };
     },
   });
 }

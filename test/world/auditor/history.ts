@@ -10,7 +10,7 @@ export interface Span {
 }
 
 /** What goes wrong with a piece of work. `broken` and `fatal` last until an operator has fixed them. */
-export type Mishap = 'none' | 'throws' | 'unavailable' | 'later' | 'hangs' | 'broken' | 'fatal';
+export type Mishap = 'none' | 'throws' | 'unavailable' | 'later' | 'much-later' | 'hangs' | 'broken' | 'fatal';
 
 /** Its `id` is unique in a story, and no part of another id. */
 export type Work = { readonly id: string; readonly waitMs: number; readonly mishap: Mishap };
@@ -27,6 +27,7 @@ export type Posting = Work & {
 export const ORDER_PARTS = [
   'charge',
   'check',
+  'pick',
   'pack',
   'book',
   'label',
@@ -43,6 +44,8 @@ export type Order = Work & {
   /** Its last step throws a `NonRetryableError`, so that the others are undone. */
   readonly isDeclined: boolean;
   readonly approvalMs: number | null;
+  /** How many items it picks, with `map`. */
+  readonly items?: number;
   readonly child: 'shipping' | 'label' | null;
   readonly childTimeoutMs: number | null;
 };
@@ -63,7 +66,10 @@ export interface Chunk {
   readonly data: unknown;
 }
 
-export type Result = { readonly id: string; readonly isApproved?: boolean };
+export type Result = { readonly id: string; readonly isApproved?: boolean; readonly picked?: readonly number[] };
+
+/** The `concurrency` of an order's `map`. */
+export const PICKERS = 2;
 
 export interface Run {
   readonly key: string;
@@ -93,6 +99,7 @@ export interface Calls {
   drop: [{ readonly id: string | undefined }, unknown];
   /** `back` is a few offsets before the group's own. */
   seek: [{ readonly to: 'start' | 'back' | 'end' }, unknown];
+  /** A redrive of the dead letters, or a release of the parked events. */
   redrive: [Nothing, unknown];
   pause: [{ readonly only: 'tasks' | undefined }, unknown];
   resume: [Nothing, unknown];
@@ -136,12 +143,25 @@ export interface Attempt extends Span {
   readonly id: string;
   /** `handle`, `timer`, `task`, `consume`, `run`, or an `OrderPart`. */
   readonly part: string;
+  /** Its place in a `map`. */
+  readonly item?: number | undefined;
   /** The id that the product offers as an idempotency key. */
   readonly token: string | undefined;
   readonly process: number;
   readonly how: 'open' | 'returned' | 'threw' | 'aborted' | 'killed';
+  /** It has thrown an error that asks for its retry after this time. */
+  readonly retryAfterMs?: number | undefined;
   /** It ran during a backup that was restored later, so the restored data may not know of it. */
   readonly isDoubtful?: boolean;
+}
+
+/** A large chunk, and the wait for the checkpoint after it. */
+export interface Save extends Span {
+  readonly id: string;
+  /** The most that `df` has shown at its two ends. */
+  readonly freeBytes: number;
+  /** What it has rejected with, though its signal was not aborted. */
+  readonly error?: string | undefined;
 }
 
 /** What reads show once nothing runs any more. */
@@ -175,6 +195,7 @@ export interface RunViews {
 export interface History {
   readonly calls: readonly Call[];
   readonly attempts: readonly Attempt[];
+  readonly saves: readonly Save[];
   readonly surveys: readonly Survey[];
   /** Faults, the ends of processes, and moves: times in which work may be repeated. */
   readonly troubles: readonly (Span & { readonly kind?: string })[];
@@ -183,14 +204,16 @@ export interface History {
   /** Whether there is only one process at a time. */
   readonly isAlone: boolean;
   readonly restores: readonly { readonly at: number; readonly backup: Span }[];
-  /** The sum of all jumps of wall clocks, in either direction. */
-  readonly jumpedMs: number;
+  /** Of wall clocks. */
+  readonly jumps: readonly { readonly at: number; readonly byMs: number }[];
   /** Since when topics may have lost handled events. */
   readonly trimmedSince: number;
   /** Since when the topics are on Kafka. */
   readonly onKafkaSince: number;
   readonly hasSchedule: boolean;
   readonly hasConsumer: boolean;
+  /** Whether the ledger parks an event that keeps failing, in place of a dead letter. */
+  readonly parks: boolean;
 }
 
 /** How many jobs of one tenant run at once in a process, in the pipeline `report`. */
@@ -233,12 +256,38 @@ export function mayBeErased(history: History, call: Span & Target, read: Span): 
   return possible(history, 'erase', call).some((erase) => mayBeBetween(call, erase, read));
 }
 
+/** Whether `runtime.cancel` may have dropped the event of a start or a command, by the end of `read`. */
+export function mayBeDropped(history: History, call: Span & Target, read: Span): boolean {
+  return possible(history, 'drop', call).some((drop) => mayBeBetween(call, drop, read));
+}
+
+/** How far wall clocks may have gone wrong in a span, in either direction. Two computers also keep the difference of earlier jumps. */
+export function jumpedIn({ jumps, isAlone }: History, { began, ended }: Span): number {
+  const counted = jumps.filter((jump) => jump.at < ended && (jump.at > began || !isAlone));
+  return counted.reduce((sum, { byMs }) => sum + Math.abs(byMs), 0);
+}
+
 export function isLasting({ mishap }: Pick<Work, 'mishap'>): boolean {
   return mishap === 'broken' || mishap === 'fatal';
 }
 
 export function at(time: number): Span {
   return { began: time, ended: time };
+}
+
+/** Whether a span has no fault, and no start or stop of a process. */
+export function isCalm({ troubles, lives }: History, span: Span): boolean {
+  const changes = lives.flatMap(({ began, readyAt, ended }) => [{ began, ended: Math.min(readyAt, ended) }, at(ended)]);
+  return ![...troubles, ...changes].some((one) => overlap(one, span));
+}
+
+export function between(first: Span, last: Span): Span {
+  return { began: first.began, ended: last.ended };
+}
+
+/** The same for all attempts of one piece of work. */
+export function pieceOf({ part, item, id }: Attempt): string {
+  return `${part}${item === undefined ? '' : ` ${item}`} of ${id}`;
 }
 
 export function nameOf({ pipeline, key }: Target): string {

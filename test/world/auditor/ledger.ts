@@ -5,10 +5,12 @@
 
 import {
   acknowledged,
+  between,
   type Call,
   type History,
   isBefore,
   isLasting,
+  jumpedIn,
   type Line,
   mayBeBetween,
   mayBeErased,
@@ -21,7 +23,7 @@ import {
 } from './history.ts';
 
 const pipeline = 'ledger';
-const MOMENT_MS = 2000;
+export const MOMENT_MS = 2000;
 
 export interface Read extends Span {
   readonly key: string;
@@ -71,7 +73,7 @@ export function replaysOf(history: History, post: Span, read: Span): Call<'seek'
 /** A seek back clears the waiting events before its offset, unless they are still delayed. */
 function maySkip(history: History, seek: Call<'seek'>, post: Call<'post'>): boolean {
   if (seek.given.to !== 'back') return seek.given.to === 'end';
-  const isDelayed = seek.ended < post.began + (post.given.delayMs ?? 0) - history.jumpedMs - 1;
+  const isDelayed = seek.ended < post.began + (post.given.delayMs ?? 0) - jumpedIn(history, between(post, seek)) - 1;
   // After another seek at the same time, it may go forward. A move gives events other offsets.
   const isUnsure = possible(history, 'seek').some((other) => other !== seek && overlap(other, seek));
   return !isDelayed || isUnsure || history.onKafkaSince < seek.ended;
@@ -143,9 +145,9 @@ export const LEDGER_RULES: Rules = {
   *'a key keeps its order'(history) {
     for (const read of readsOf(history)) {
       const ids = eventsIn(read.lines);
-      // A redriven or delayed event runs after later ones.
+      // A redriven or delayed event runs after later ones. A parked one holds them up.
       const posts = [...postsOf(history).values()].filter(
-        ({ key, given }) => key === read.key && !isLasting(given) && !given.delayMs,
+        ({ key, given }) => key === read.key && (history.parks || !isLasting(given)) && !given.delayMs,
       );
       for (const later of posts.filter(({ given }) => ids.includes(given.id)))
         for (const earlier of posts.filter((one) => one.outcome === 'acknowledged' && isBefore(one, later))) {
@@ -175,13 +177,16 @@ export const LEDGER_RULES: Rules = {
   *'a delayed event does not begin early'(history) {
     for (const attempt of history.attempts.filter(({ part }) => part === 'handle')) {
       const post = postsOf(history).get(attempt.id);
-      if (post?.given.delayMs && attempt.began < post.began + post.given.delayMs - history.jumpedMs - 1)
+      if (
+        post?.given.delayMs &&
+        attempt.began < post.began + post.given.delayMs - jumpedIn(history, between(post, attempt)) - 1
+      )
         yield `${attempt.id} began ${timeOf(attempt)}, though it was sent ${timeOf(post)} with a delay of ${post.given.delayMs} ms`;
     }
   },
 
   *'a cancelled event never starts'(history) {
-    for (const drop of acknowledged(history, 'drop'))
+    for (const drop of acknowledged(history, 'drop', { pipeline }))
       for (const attempt of history.attempts.filter((one) => one.part === 'handle' && isBefore(drop, one))) {
         const post = postsOf(history).get(attempt.id);
         if (post?.key !== drop.key || !isBefore(post, drop) || (drop.given.id ?? attempt.id) !== attempt.id) continue;

@@ -21,6 +21,11 @@ import {
 import { postsOf, readsOf, replaysOf } from './ledger.ts';
 import { hasEnded, seenRunsOf, startOf } from './runs.ts';
 
+/** Less than a third of the smallest reserve (docs/deploying.md). */
+const LAST_BYTES = 5 * 2 ** 20;
+/** A process notices within this time that another program has filled its disk. */
+const DISK_LOOK_MS = 1100;
+
 function causeOf(history: History, id: string): Call<'post' | 'start'> | undefined {
   return postsOf(history).get(id) ?? startOf(history, id);
 }
@@ -147,12 +152,21 @@ export const OPERATION_RULES: Rules = {
     for (const again of consumedIn(history)) {
       const last = consumedIn(history).findLast((one) => one.id === again.id && isBefore(one, again));
       const isRepeatedRequest = possible(history, 'post').filter(({ given }) => given.id === again.id).length > 1;
-      // A move does not carry over what a consumer finishes after the last copy.
-      const mayHaveMoved = history.onKafkaSince > 0 && history.onKafkaSince < again.began;
-      if (last?.how !== 'returned' || isRepeatedRequest || mayHaveMoved) continue;
+      if (last?.how !== 'returned' || isRepeatedRequest) continue;
       const post = postsOf(history).get(again.id) ?? last;
       if (!history.troubles.some((trouble) => mayBeBetween(post, trouble, again)))
         yield `${again.id} was finished ${timeOf(last)}, and came again ${timeOf(again)}`;
+    }
+  },
+
+  *'a large chunk that does not fit on the disk waits'(history) {
+    for (const save of history.saves.filter((one) => one.freeBytes < LAST_BYTES && one.ended < history.onKafkaSince)) {
+      const lately = { began: save.began - DISK_LOOK_MS, ended: save.ended };
+      const troubles = history.troubles.filter((one) => overlap(one, lately));
+      if (troubles.some(({ kind, began }) => kind === 'full-disk' && began > lately.began)) continue;
+      const isOnlyFull = troubles.every(({ kind }) => kind === 'full-disk');
+      if (save.error === undefined || isOnlyFull)
+        yield `${save.id} ${timeOf(save)}, with ${save.freeBytes} bytes free: ${save.error ?? 'it was stored'}`;
     }
   },
 

@@ -3,10 +3,14 @@
 import {
   type Attempt,
   acknowledged,
+  between,
   type Call,
   type History,
+  jumpedIn,
+  mayBeDropped,
   mayBeErased,
   ORDER_PARTS,
+  PICKERS,
   possible,
   type Rules,
   type Run,
@@ -57,6 +61,21 @@ export const ORDER_RULES: Rules = {
           yield `${earlier.part} of ${later.id} ${timeOf(earlier)} ran after ${later.part} had begun ${timeOf(later)}`;
   },
 
+  *'map runs each item, a few at a time, and keeps the order of the results'(history) {
+    for (const { id, result, start, attempts } of ordersOf(history)) {
+      const picks = attempts.filter(({ part }) => part === 'pick');
+      for (const pick of picks) {
+        const others = picks.filter((one) => one.process === pick.process && one.began < pick.began);
+        if (others.filter(({ ended }) => ended > pick.began).length >= PICKERS)
+          yield `${id} began too many items ${timeOf(pick)}`;
+      }
+      const items = Array.from({ length: start.given.items ?? 0 }, (_, item) => item);
+      const isPicked = (item: number) => picks.some((one) => one.item === item && one.how === 'returned');
+      if (result !== undefined && ((result.picked ?? []).join() !== items.join() || !items.every(isPicked)))
+        yield `${id} has the results [${result.picked}], and has picked [${items.filter(isPicked)}]`;
+    }
+  },
+
   *'a failed or cancelled run is undone, and no other'(history) {
     for (const { id, phase, attempts, start } of ordersOf(history)) {
       const certain = attempts.filter(({ isDoubtful }) => !isDoubtful);
@@ -79,13 +98,13 @@ export const ORDER_RULES: Rules = {
   },
 
   *'a wait gets an event that came in time, and no other'(history) {
-    for (const { id, result, start, attempts } of ordersOf(history)) {
+    for (const { id, result, start, attempts, survey } of ordersOf(history)) {
       if (result === undefined || start.given.approvalMs === null) continue;
       // The wait begins after the charge.
       const [charge = start] = attempts;
-      const deadline = charge.began + (start.given.approvalMs ?? 0) - history.jumpedMs - 1;
+      const deadline = charge.began + (start.given.approvalMs ?? 0) - jumpedIn(history, between(start, survey)) - 1;
       const isInTime = acknowledged(history, 'approve', start).some(
-        (sent) => sent.ended < deadline && !mayBeErased(history, sent, charge),
+        (sent) => sent.ended < deadline && !mayBeErased(history, sent, charge) && !mayBeDropped(history, sent, survey),
       );
       if (isInTime && !result.isApproved) yield `${id} has missed its approval`;
       if (result.isApproved && possible(history, 'approve', start).length === 0) yield `nobody has approved ${id}`;

@@ -3,20 +3,27 @@
 import {
   type Attempt,
   acknowledged,
+  between,
   type History,
   isBefore,
   isLasting,
+  jumpedIn,
   mayBeBetween,
   overlap,
+  pieceOf,
   possible,
   type Rules,
   type Span,
   timeOf,
 } from './history.ts';
 import { finalReadsOf, postsOf, replaysOf } from './ledger.ts';
+import { startOf } from './runs.ts';
+import { replayTimers } from './timers-and-tasks.ts';
 
-/** The longest backoff is 3 s, and a start ignores a clock that is less than 10 s behind. */
-const IDLE_MS_MAX = 15_000;
+/** Unless the error asks for another. */
+const BACKOFF_MS_MAX = 3000;
+/** Each start ignores a clock that is less than 10 s behind. */
+const LATE_MS_MAX = 12_000;
 /** A process notices within this time that it has lost its partitions. */
 const SESSION_MS = 45_000;
 const DEATHS = ['kill', 'power-cut', 'wrong-clock'];
@@ -30,18 +37,32 @@ function lastAttempt({ attempts }: History, id: string, part: string): Attempt |
   return attempts.findLast((one) => one.id === id && one.part === part);
 }
 
-/** The longest part of a span that none of the others covers. */
-function longestGap({ began, ended }: Span, others: readonly Span[]): number {
-  let [longest, from] = [0, began];
+function latestDueOf(history: History, id: string, read: Span, start: Span): number {
+  const [setter, set] = [postsOf(history).get(id), lastAttempt(history, id, 'handle')];
+  if (!setter || !set || replaysOf(history, setter, read).length > 0) return Infinity;
+  return set.ended + (setter.given.timer?.afterMs ?? 0) + jumpedIn(history, between(set, start)) + 1;
+}
+
+/** The parts of a span that none of the others covers. */
+function gapsIn({ began, ended }: Span, others: readonly Span[]): Span[] {
+  const gaps: Span[] = [];
+  let from = began;
   for (const other of others.toSorted((one, next) => one.began - next.began)) {
-    longest = Math.max(longest, Math.min(other.began, ended) - from);
+    gaps.push({ began: from, ended: Math.min(other.began, ended) });
     from = Math.max(from, other.ended);
   }
-  return Math.max(longest, ended - from);
+  return [...gaps, { began: from, ended }].filter((gap) => gap.began < gap.ended);
+}
+
+/** The longest time between two breaks in which the pipeline ran nothing. A backoff may begin anew after a break. */
+function idleMsIn(history: History, pipeline: string, span: Span): number {
+  const attempts = history.attempts.filter((one) => one.pipeline === pipeline && one.part !== 'consume');
+  const idleMsOf = (part: Span) => gapsIn(part, attempts).reduce((sum, { began, ended }) => sum + ended - began, 0);
+  return Math.max(0, ...gapsIn(span, breaksOf(history, pipeline)).map(idleMsOf));
 }
 
 /** When the pipeline had a reason to begin nothing. */
-function busySpansOf(history: History, pipeline: string): Span[] {
+function breaksOf(history: History, pipeline: string): Span[] {
   const resumes = acknowledged(history, 'resume', { pipeline });
   const pauses = possible(history, 'pause', { pipeline }).map((pause) => ({
     began: pause.began,
@@ -51,15 +72,28 @@ function busySpansOf(history: History, pipeline: string): Span[] {
     began: history.lives[index - 1]?.ended ?? 0,
     ended: Math.min(readyAt, history.lives[index]?.ended ?? Infinity),
   }));
-  const attempts = history.attempts.filter((one) => one.pipeline === pipeline && one.part !== 'consume');
-  return [...pauses, ...downtimes, ...attempts, ...history.troubles, { began: history.onKafkaSince, ended: Infinity }];
+  return [...pauses, ...downtimes, ...history.troubles, { began: history.onKafkaSince, ended: Infinity }];
+}
+
+/** `notbefore` names a calendar time, and so does a job that waits without failing. */
+function waitsForDate(history: History, id: string): boolean {
+  return Boolean(postsOf(history).get(id)?.given.delayMs) || startOf(history, id)?.given.mishap === 'later';
 }
 
 /** Whether a call, and not the end of a backoff, may have caused the next attempt. */
 function mayBeAskedFor(history: History, failed: Attempt, next: Attempt): boolean {
+  // A start retries what is parked.
+  const given = postsOf(history).get(failed.id)?.given;
+  if (history.parks && given !== undefined && isLasting(given)) return true;
   return (['retry', 'redrive', 'seek', 'start'] as const)
     .flatMap((name) => possible(history, name, failed))
     .some((call) => call.began > failed.began && mayBeBetween(failed, call, next));
+}
+
+/** The tasks and steps of a key may run beside its events, and beside each other. */
+function queueOf(attempt: Attempt): string {
+  const { pipeline, key, part } = attempt;
+  return ['handle', 'timer', 'run'].includes(part) ? `${pipeline} ${key}` : pieceOf(attempt);
 }
 
 export const RESTART_RULES: Rules = {
@@ -67,51 +101,43 @@ export const RESTART_RULES: Rules = {
     if (!history.isAlone) return;
     for (const read of finalReadsOf(history))
       for (const [index, { type, id }] of read.lines.entries()) {
-        const [setter, set, fired] = [
-          postsOf(history).get(id),
-          lastAttempt(history, id, 'handle'),
-          lastAttempt(history, id, 'timer'),
-        ];
-        const life = fired && history.lives[fired.process - 1];
-        if (type !== 'timer' || !setter || !set || !life || replaysOf(history, setter, read).length > 0) continue;
-        const dueMs = set.ended + (setter.given.timer?.afterMs ?? 0) + history.jumpedMs + 1;
+        const [post, handled] = [postsOf(history).get(id), lastAttempt(history, id, 'handle')];
+        const life = handled && history.lives[handled.process - 1];
+        if (type !== 'event' || !post || !life || isLasting(post.given) || post.given.delayMs) continue;
         const start = { began: life.began, ended: life.readyAt };
-        if (dueMs > life.began || outagesOf(history).some((outage) => overlap(outage, start))) continue;
-        for (const line of read.lines.slice(0, index).filter((one) => one.type === 'event')) {
-          const post = postsOf(history).get(line.id);
-          if (post !== undefined && isBefore(start, post) && !isLasting(post.given) && !post.given.delayMs)
-            yield `${line.id} has overtaken the timer of ${id}, which was due before the start ${timeOf(start)}`;
-        }
+        if (!isBefore(start, post) || outagesOf(history).some((outage) => overlap(outage, start))) continue;
+        // The event may also replace a timer, which then never fires.
+        for (const timer of replayTimers(history, { ...read, lines: read.lines.slice(0, index) }).set)
+          if (latestDueOf(history, timer, read, start) < life.began)
+            yield `${id} has overtaken the timer of ${timer}, which was due before the start ${timeOf(start)}`;
       }
   },
 
   *'a retry waits no longer than its backoff, whatever the clock says'(history) {
     if (!history.isAlone) return;
     for (const pipeline of ['ledger', 'mail']) {
-      const busy = busySpansOf(history, pipeline);
       const attempts = history.attempts.filter(
         (one) => one.pipeline === pipeline && ['handle', 'task', 'run'].includes(one.part),
       );
-      // `notbefore` names a calendar time.
-      for (const failed of attempts.filter(
-        ({ how, id }) => how === 'threw' && !postsOf(history).get(id)?.given.delayMs,
-      )) {
+      for (const failed of attempts.filter(({ how, id }) => how === 'threw' && !waitsForDate(history, id))) {
         const next = attempts.find((one) => one.id === failed.id && one.part === failed.part && isBefore(failed, one));
         if (next === undefined || mayBeAskedFor(history, failed, next)) continue;
-        const idleMs = longestGap({ began: failed.ended, ended: next.began }, busy);
-        if (idleMs > IDLE_MS_MAX)
+        const wait = { began: failed.ended, ended: next.began };
+        const starts = history.lives.filter(({ began }) => began > wait.began && began < wait.ended).length;
+        const idleMs = idleMsIn(history, pipeline, wait);
+        if (idleMs > (failed.retryAfterMs ?? BACKOFF_MS_MAX) + Math.max(1, starts) * LATE_MS_MAX)
           yield `${next.part} of ${next.id} began ${timeOf(next)}, after ${pipeline} was idle for ${Math.round(idleMs)} ms`;
       }
     }
   },
 
   *'a key runs in one process at a time'(history) {
-    const calls = history.attempts.filter(({ part }) => part === 'handle' || part === 'timer');
+    const calls = history.attempts.filter(({ part }) => part !== 'consume');
     // A process that is about to end no longer holds its keys.
     for (const old of calls.filter(({ how }) => how !== 'killed')) {
       const since = { began: old.began - SESSION_MS, ended: old.ended };
       if (outagesOf(history).some((outage) => overlap(outage, since))) continue;
-      for (const one of calls.filter(({ key, process }) => key === old.key && process !== old.process))
+      for (const one of calls.filter((call) => call.process !== old.process && queueOf(call) === queueOf(old)))
         if (one.began > old.began && one.began < old.ended)
           yield `${one.part} of ${one.id} began ${timeOf(one)}, while process ${old.process} ran ${old.id}`;
     }

@@ -3,14 +3,19 @@
 import {
   acknowledged,
   at,
+  between,
   type Call,
   covers,
   type History,
   isBefore,
+  isCalm,
   isLasting,
+  jumpedIn,
   mayBeBetween,
+  mayBeDropped,
   mayBeErased,
   nameOf,
+  pieceOf,
   possible,
   type Rules,
   type Run,
@@ -21,6 +26,7 @@ import {
 
 const CHILDREN = ['shipping', 'label'];
 const ENDS = ['done', 'failed', 'cancelled'];
+const FIRST_READ_MS = 50;
 
 /** A run as `get` or `list` has shown it. */
 export interface Seen extends Span, Target, Run {
@@ -55,8 +61,16 @@ function mayBeCancelled(history: History, start: Call<'start'>, read: Span): boo
   return possible(history, 'cancel', start).some((cancel) => mayBeBetween(since, cancel, read));
 }
 
-/** A failed job is the only ended run that can change: by a retry, or a cancel. */
+/** The cancels that no `runtime.cancel` has dropped by the end of `read`, and that spare no run. */
+function firmCancelsOf(history: History, target: Target, read: Span): Call<'cancel'>[] {
+  return acknowledged(history, 'cancel', target).filter(
+    (cancel) => !cancel.given.isSelective && !mayBeDropped(history, { ...cancel, key: target.key }, read),
+  );
+}
+
+/** A failed job can change by a retry or a cancel. A read also shows a cancel that is not handled yet, and can still be dropped. */
 function isFinal(history: History, seen: Seen, until: Span): boolean {
+  if (seen.phase === 'cancelled' && mayBeDropped(history, seen, until)) return false;
   if (seen.phase !== 'failed' || seen.pipeline === 'order') return hasEnded(seen);
   const calls = [...possible(history, 'retry', seen), ...possible(history, 'cancel', seen)];
   return !calls.some((call) => mayBeBetween(seen.isCurrent ? seen : (seen.start ?? seen), call, until));
@@ -89,7 +103,16 @@ function hasCause(history: History, seen: Seen, start: Call<'start'>): boolean {
 
 /** The acknowledged starts that a read has to reflect. */
 function startsBefore(history: History, read: Span & Target): Call<'start'>[] {
-  return acknowledged(history, 'start', read).filter((one) => isBefore(one, read) && !mayBeErased(history, one, read));
+  return acknowledged(history, 'start', read).filter(
+    (one) => isBefore(one, read) && !mayBeErased(history, one, read) && !mayBeDropped(history, one, read),
+  );
+}
+
+/** `result` picks its run with its first read. Unless a fault holds that up, it is over once a later `get` has its response. */
+function firstReadOf(history: History, result: Call<'result'>): Span & Target {
+  const get = acknowledged(history, 'get', result).find(({ began }) => began > result.began + FIRST_READ_MS);
+  const first = { ...result, ended: Math.min(result.ended, get?.ended ?? Infinity) };
+  return isCalm(history, first) ? first : result;
 }
 
 /** A later start that must have replaced the run of `id`, once that has ended. */
@@ -120,9 +143,29 @@ export const RUN_RULES: Rules = {
     }
   },
 
+  *'a result belongs to the start that its caller waits for'(history) {
+    for (const read of acknowledged(history, 'result')) {
+      const { value } = read;
+      const starts = possible(history, 'start', read).filter((start) => !isBefore(read, start));
+      const isOwn = (start: Call<'start'>): boolean => {
+        if (value.type === 'failed') return mayHaveFailed(history, start, read);
+        if (value.type === 'cancelled')
+          return [mayBeCancelled, mayBeErased, mayBeDropped].some((mayBe) => mayBe(history, start, read));
+        return value.type === 'done' && value.result.id === start.given.id;
+      };
+      // The rule above knows nothing of a start that was dropped while its caller waited.
+      const dropped =
+        value.type === 'done' ? successorOf(history, value.result.id, firstReadOf(history, read)) : undefined;
+      if (dropped !== undefined && mayBeDropped(history, dropped, read) && !mayBeCancelled(history, dropped, read))
+        yield `${nameOf(read)} has ${JSON.stringify(value)} ${timeOf(read)}, for the start of ${dropped.given.id}`;
+      if (value.type !== 'no-run' && value.type !== 'timeout' && !starts.some(isOwn))
+        yield `${nameOf(read)} has ${JSON.stringify(value)} ${timeOf(read)}, which none of its starts can have`;
+    }
+  },
+
   *'get reflects each cancel that has resolved'(history) {
     for (const seen of seenRunsOf(history).filter((one) => one.isCurrent && !hasEnded(one) && !one.isUndoing))
-      for (const cancel of acknowledged(history, 'cancel', seen).filter(({ given }) => !given.isSelective))
+      for (const cancel of firmCancelsOf(history, seen, seen))
         if (seen.start?.outcome === 'acknowledged' && isBefore(seen.start, cancel) && isBefore(cancel, seen))
           yield `${nameOf(seen)} is ${seen.phase} ${timeOf(seen)}, after its cancel ${timeOf(cancel)}`;
   },
@@ -155,7 +198,7 @@ export const RUN_RULES: Rules = {
     )) {
       const start = startOf(history, first.id);
       if (start?.outcome !== 'acknowledged') continue;
-      for (const cancel of acknowledged(history, 'cancel', start).filter(({ given }) => !given.isSelective))
+      for (const cancel of firmCancelsOf(history, start, first))
         if (isBefore(start, cancel) && isBefore(cancel, first))
           yield `${first.part} of ${first.id} began ${timeOf(first)}, after its cancel ${timeOf(cancel)}`;
     }
@@ -165,7 +208,8 @@ export const RUN_RULES: Rules = {
     for (const start of possible(history, 'start')) {
       const { id, delayMs = 0, ifOpen } = start.given;
       const first = history.attempts.find((attempt) => attempt.id === id);
-      if (first === undefined || first.began >= start.began + delayMs - history.jumpedMs - 1) continue;
+      if (first === undefined || first.began >= start.began + delayMs - jumpedIn(history, between(start, first)) - 1)
+        continue;
       // `update` keeps the due time of the job that it replaces, and a later start may bring its own.
       const others = possible(history, 'start', start).filter((one) => one !== start && !isBefore(first, one));
       if (others.every((one) => ifOpen !== 'update' && isBefore(one, start)))
@@ -175,11 +219,12 @@ export const RUN_RULES: Rules = {
 
   *'a job or a step keeps its id'({ attempts }) {
     const tokens = new Map<string, string>();
-    for (const { id, part, token, isDoubtful } of attempts) {
+    for (const attempt of attempts) {
+      const [piece, { token, isDoubtful }] = [pieceOf(attempt), attempt];
       if (token === undefined || isDoubtful) continue;
-      const first = tokens.get(`${part} of ${id}`) ?? token;
-      tokens.set(`${part} of ${id}`, first);
-      if (first !== token) yield `${part} of ${id} had the ids ${first} and ${token}`;
+      const first = tokens.get(piece) ?? token;
+      tokens.set(piece, first);
+      if (first !== token) yield `${piece} had the ids ${first} and ${token}`;
     }
   },
 

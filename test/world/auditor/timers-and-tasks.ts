@@ -6,19 +6,22 @@
 import {
   acknowledged,
   at,
+  between,
   CHUNKS,
   type Chunk,
+  covers,
   type History,
   isBefore,
+  isCalm,
   isLasting,
+  jumpedIn,
   type Line,
-  mayBeBetween,
   mayBeErased,
   type Posting,
   type Rules,
   timeOf,
 } from './history.ts';
-import { finalReadsOf, postsOf, type Read, readsOf, replaysOf } from './ledger.ts';
+import { finalReadsOf, MOMENT_MS, postsOf, type Read, readsOf, replaysOf } from './ledger.ts';
 
 /** The lines of a read, each with the event that has caused it. */
 function postingsIn(history: History, { lines }: Read): (Line & { readonly posting: Posting })[] {
@@ -28,7 +31,7 @@ function postingsIn(history: History, { lines }: Read): (Line & { readonly posti
   });
 }
 
-function replayTimers(history: History, read: Read): { readonly set: string[]; readonly unexpected: string[] } {
+export function replayTimers(history: History, read: Read): { readonly set: string[]; readonly unexpected: string[] } {
   const set = new Map<string, string>();
   const unexpected: string[] = [];
   for (const { type, id, posting } of postingsIn(history, read)) {
@@ -98,8 +101,8 @@ export const TIMER_AND_TASK_RULES: Rules = {
         postsOf(history).get(line.id),
         history.attempts.findLast(({ id, part }) => id === line.id && part === 'timer'),
       ];
-      const isExcused = post && call && history.troubles.some((one) => mayBeBetween(post, one, call));
-      if (!isExcused || line.earlyMs > history.jumpedMs) yield `${line.id} was ${line.earlyMs} ms early`;
+      const jumpedMs = post && call ? jumpedIn(history, between(post, call)) : 0;
+      if (line.earlyMs > jumpedMs) yield `${line.id} was ${line.earlyMs} ms early`;
     }
   },
 
@@ -109,7 +112,7 @@ export const TIMER_AND_TASK_RULES: Rules = {
         const setter = postsOf(history).get(id);
         if (type !== 'timer' || setter === undefined) continue;
         // The timer was set no earlier than its event was sent. Wall clocks have whole milliseconds.
-        const due = at(setter.began + (posting.timer?.afterMs ?? 0) - history.jumpedMs - 1);
+        const due = at(setter.began + (posting.timer?.afterMs ?? 0) - jumpedIn(history, between(setter, read)) - 1);
         const handled = read.lines.slice(0, index).map((line) => line.id);
         for (const late of read.lines
           .slice(index)
@@ -138,6 +141,17 @@ export const TIMER_AND_TASK_RULES: Rules = {
         if (read.lines.some(({ type, id }) => id === attempt.id && partOf[type] === attempt.part))
           yield `${attempt.part} of ${attempt.id} began ${timeOf(attempt)}, after a read ${timeOf(read)}`;
       }
+  },
+
+  *'a stream shows a task that runs while it is followed'(history) {
+    for (const follow of acknowledged(history, 'follow')) {
+      if (follow.value.length > 0 || !isCalm(history, follow) || mayBeErased(history, follow, follow)) continue;
+      for (const attempt of history.attempts.filter((one) => covers(follow, one) && one.how === 'returned')) {
+        const isWithin = attempt.ended > follow.began + MOMENT_MS && attempt.ended < follow.ended - MOMENT_MS;
+        if (isWithin && ['task', 'run'].includes(attempt.part))
+          yield `${follow.key} ${timeOf(follow)} has nothing of ${attempt.id}`;
+      }
+    }
   },
 
   *'a stream has each chunk once, and in order'(history) {

@@ -3,9 +3,18 @@
  * mishap and retries what has failed, and all work has to end.
  */
 
+import { TIMEOUT_MS } from '../app/outside.ts';
 import { pipelinesOf, type Shop, VERSION_MAX } from '../app/program.ts';
 import { SCHEDULE_MS } from '../app/runs.ts';
-import { acknowledged, type Line, possible, type Run, type RunViews, type Survey } from '../auditor/history.ts';
+import {
+  acknowledged,
+  jumpedIn,
+  type Line,
+  possible,
+  type Run,
+  type RunViews,
+  type Survey,
+} from '../auditor/history.ts';
 import { Violation } from '../contracts.ts';
 import { consume } from './consumer.ts';
 import { all, awaitEnding, fieldsOf, getRun, listRuns, readLines } from './reads.ts';
@@ -31,6 +40,7 @@ export async function finish(recorder: Recorder): Promise<void> {
   const consuming =
     mix.kinds.includes('consume') && consume(recorder, 0, 10, new Promise((resolve) => (stopConsuming = resolve)));
   await waitForSchedule(recorder);
+  if (recorder.history.parks) await releaseAll(recorder);
   await survey(recorder, false);
   recorder.outside.repairAll();
   await retryAll(recorder);
@@ -61,6 +71,10 @@ function restingPipelines({ world }: Recorder): string[] {
   return pipelinesOf(world.mix, world.site.release.version).filter((pipeline) => pipeline !== 'tick');
 }
 
+function jumpedMs({ history }: Recorder): number {
+  return jumpedIn(history, { began: 0, ended: Infinity });
+}
+
 async function waitUntil({ world }: Recorder, ms: number, isOver: () => boolean | Promise<boolean>): Promise<void> {
   const began = world.clock.nowMs;
   while (!(await isOver()) && world.clock.nowMs < began + ms)
@@ -68,10 +82,26 @@ async function waitUntil({ world }: Recorder, ms: number, isOver: () => boolean 
 }
 
 async function waitForSchedule(recorder: Recorder): Promise<void> {
-  const { hasSchedule, jumpedMs, attempts } = recorder.history;
+  const { hasSchedule, attempts } = recorder.history;
   const since = recorder.stamp();
   const hasTicked = () => attempts.some(({ pipeline, began }) => pipeline === 'tick' && began > since);
-  if (hasSchedule) await waitUntil(recorder, 4 * SCHEDULE_MS + jumpedMs, hasTicked);
+  if (hasSchedule) await waitUntil(recorder, 4 * SCHEDULE_MS + jumpedMs(recorder), hasTicked);
+}
+
+export function release(recorder: Recorder, via: number): Promise<unknown> {
+  return recorder.call(via, { name: 'redrive', pipeline: 'ledger', key: '', isPrefix: true, given: {} }, (shop) =>
+    shop.ask('pipelines.release', { pipeline: shop.nameOf('ledger'), by: 'retry', everywhere: true }),
+  );
+}
+
+/** A key with a parked event never comes to rest by itself. */
+async function releaseAll(recorder: Recorder): Promise<void> {
+  recorder.outside.repairAll();
+  await waitUntil(recorder, TIMEOUT_MS, () =>
+    recorder.outside.attempts.every(({ part, how }) => part !== 'handle' || how !== 'open'),
+  );
+  await recorder.world.clock.sleep(POLL_MS);
+  await release(recorder, 0);
 }
 
 async function retryAll(recorder: Recorder): Promise<void> {
@@ -134,11 +164,11 @@ function isConsumerBehind({ history, world }: Recorder): boolean {
 
 /** Reads everything between two looks that find no work, with no call of the app in between. */
 async function survey(recorder: Recorder, isRepaired: boolean): Promise<void> {
-  const { attempts, jumpedMs } = recorder.history;
+  const { attempts } = recorder.history;
   const activity = () => attempts.filter(({ pipeline }) => pipeline !== 'tick').length;
   let unfinished: string[] = [];
   let quietAt = -1;
-  await waitUntil(recorder, PATIENCE_MS + jumpedMs, async () => {
+  await waitUntil(recorder, PATIENCE_MS + jumpedMs(recorder), async () => {
     const [before, now] = [quietAt, activity()];
     unfinished = await unfinishedWork(recorder);
     quietAt = unfinished.length === 0 && !isConsumerBehind(recorder) ? now : -1;

@@ -3,7 +3,7 @@
 import { acknowledged, covers, type Target } from '../auditor/history.ts';
 import { timelinesOf } from '../auditor/timelines.ts';
 import type { Host, StepKinds } from '../contracts.ts';
-import { retryStuck } from './finish.ts';
+import { release, retryStuck } from './finish.ts';
 import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './picks.ts';
 import type { Recorder } from './recorder.ts';
 import { read } from './work-steps.ts';
@@ -25,20 +25,29 @@ function filesWith({ thread }: Host, ids: readonly string[]): string[] {
   return ids.flatMap((id) => thread.computer.disk.find(id)).filter((path) => path.startsWith(DATA_DIRECTORY));
 }
 
+function drop(recorder: Recorder, via: number, pipeline: string, key: string, id?: string): Promise<unknown> {
+  return recorder.call(via, { name: 'drop', pipeline, key, given: { id } }, ({ app, nameOf }) =>
+    app.cancel(nameOf(pipeline), id === undefined ? { key } : { key, id }),
+  );
+}
+
 export const OPERATION_STEPS: StepKinds = {
   pause: callStep({
     type: 'operation',
     pick: (chance, mix) => ({
-      pipeline: pickPipeline(chance, mix, ['ledger', 'mirror', 'mail', 'order', 'shipping', 'label']),
+      pipeline: pickPipeline(chance, mix, ['ledger', 'mirror', 'mail', 'mail', 'order', 'shipping', 'label']),
       isTasksOnly: chance.chance(0.4),
       forMs: chance.pick([100, 3000, 10_000, 40_000]),
+      dropsBacklog: chance.chance(0.5),
     }),
-    async play({ pipeline, isTasksOnly, forMs }, recorder, via) {
+    async play({ pipeline, isTasksOnly, forMs, dropsBacklog }, recorder, via) {
       const only = isTasksOnly ? 'tasks' : undefined;
       await recorder.call(via, { name: 'pause', pipeline, ...EVERY_KEY, given: { only } }, ({ app, nameOf }) =>
         app.pause(nameOf(pipeline), { only }),
       );
       await recorder.world.clock.sleep(forMs);
+      if (dropsBacklog && (pipeline === 'ledger' || pipeline === 'mail'))
+        for (const key of KEYS) await drop(recorder, via, pipeline, key);
       await recorder.insist(via + 1, { name: 'resume', pipeline, ...EVERY_KEY, given: {} }, ({ app, nameOf }) =>
         app.resume(nameOf(pipeline)),
       );
@@ -53,15 +62,15 @@ export const OPERATION_STEPS: StepKinds = {
       ago: pickRecent(chance),
       isOneEvent: chance.chance(0.5),
       undo: chance.chance(0.85),
+      isByRuntime: chance.chance(0.3),
     }),
-    async play({ pipeline, ago, isOneEvent, undo }, recorder, via) {
+    async play({ pipeline, ago, isOneEvent, undo, isByRuntime }, recorder, via) {
       const key = recentKey(recorder, pipeline, ago);
       if (pipeline === 'ledger') {
         const id = isOneEvent ? acknowledged(recorder.history, 'post', { key }).at(-1)?.given.id : undefined;
-        await recorder.call(via, { name: 'drop', pipeline, key, given: { id } }, ({ app, nameOf }) =>
-          app.cancel(nameOf(pipeline), id === undefined ? { key } : { key, id }),
-        );
-      } else
+        await drop(recorder, via, pipeline, key, id);
+      } else if (isByRuntime) await drop(recorder, via, pipeline, key);
+      else
         await recorder.call(via, { name: 'cancel', pipeline, key, given: { undo, isSelective: false } }, (shop) =>
           shop.runs(pipeline).cancel(key, { undo }),
         );
@@ -107,6 +116,16 @@ export const OPERATION_STEPS: StepKinds = {
       return recorder.call(via, { name: 'redrive', pipeline, ...EVERY_KEY, given: {} }, ({ app, nameOf }) =>
         app.redrive(nameOf(pipeline)),
       );
+    },
+  }),
+
+  /** With this row, the ledger parks what keeps failing. */
+  release: callStep({
+    type: 'operation',
+    pick: (chance) => ({ pipeline: 'ledger', repairs: chance.chance(0.7) }),
+    play({ repairs }, recorder, via) {
+      if (repairs) recorder.outside.repair();
+      return release(recorder, via);
     },
   }),
 

@@ -1,8 +1,16 @@
 /** Makes the public calls of a story, and keeps the history that the auditor reads. */
 
 import { Outside, type Perform } from '../app/outside.ts';
-import { defineShop, type Shop } from '../app/program.ts';
-import type { Call, Calls, History, Span, Survey, Target } from '../auditor/history.ts';
+import { defineShop, parksIn, type Shop } from '../app/program.ts';
+import {
+  type Call,
+  type Calls,
+  type History,
+  jumpedIn,
+  type Span,
+  type Survey,
+  type Target,
+} from '../auditor/history.ts';
 import type { Host, News, Outcome, Running, World } from '../contracts.ts';
 import { fieldsOf } from './reads.ts';
 
@@ -34,7 +42,7 @@ export class Recorder {
   readonly #backups = new Map<number, Span>();
   readonly #restores: History['restores'][number][] = [];
   readonly #since = { trimmedSince: Infinity, onKafkaSince: Infinity };
-  #jumpedMs = 0;
+  readonly #jumps: History['jumps'][number][] = [];
   #lastStamp = 0;
   #ids = 0;
 
@@ -53,14 +61,16 @@ export class Recorder {
       ...this.#since,
       calls: this.calls,
       attempts: this.outside.attempts,
+      saves: this.outside.saves,
       surveys: this.surveys,
       troubles: this.#troubles,
       lives: [...this.#lives.values()],
       isAlone: this.world.site.services.length === 1,
       restores: this.#restores,
-      jumpedMs: this.#jumpedMs,
+      jumps: this.#jumps,
       hasSchedule: kinds.includes('schedule'),
       hasConsumer: kinds.includes('consume'),
+      parks: parksIn(this.world.mix),
     };
   }
 
@@ -103,12 +113,13 @@ export class Recorder {
       case 'ended':
         return void (news.how === 'killed' && this.#troubles.push({ kind: 'kill', began: now, ended: now }));
       case 'clock':
-        this.#jumpedMs += Math.abs(news.byMs);
-        return;
+        return void this.#jumps.push({ at: now, byMs: news.byMs });
       case 'backup-begins':
       case 'backup-ends':
         return void this.#backups.set(news.backup, { began: now, ...this.#backups.get(news.backup), ended: now });
       case 'restored':
+        // The next computer may have another clock.
+        this.#jumps.push({ at: now, byMs: jumpedIn(this.history, { began: 0, ended: now }) });
         return void this.#restores.push({
           at: now,
           backup: this.#backups.get(news.backup) ?? { began: 0, ended: now },
@@ -137,6 +148,11 @@ export class Recorder {
     const { services } = this.world.site;
     while (!services[via % services.length]?.running?.isReady)
       await new Promise<void>((resolve) => this.#onReady.push(resolve));
+  }
+
+  /** Runs `act` once, as soon as the next process is ready. That may never happen. */
+  atNextStart(act: () => Promise<unknown>): void {
+    this.#onReady.push(() => void act().catch(this.world.fail));
   }
 
   /** Calls without a record. @param via  picks the process. @returns undefined if that is down */

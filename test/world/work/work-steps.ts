@@ -8,11 +8,16 @@ import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './p
 import { awaitEnding, getRun, listRuns, readLines } from './reads.ts';
 import type { Recorder } from './recorder.ts';
 
-const MISHAPS: readonly Mishap[] = ['throws', 'throws', 'unavailable', 'later', 'hangs', 'broken', 'broken', 'fatal'];
-const WAITS_MS = [0, 0, 0, 0, 5, 5, 40, 40, 400, 400, 3000, 12_000];
+const MISHAPS: readonly Mishap[] = [
+  ...(['throws', 'throws', 'unavailable', 'later', 'much-later', 'much-later', 'much-later'] as const),
+  ...(['hangs', 'broken', 'broken', 'fatal'] as const),
+];
+const WAITS_MS = [0, 0, 0, 0, 5, 5, 40, 40, 400, 400, 3000, 12_000, 12_000];
+const RESULT_MS = 45_000;
+const PAGE_ASKS_AFTER_MS = 100;
 
 function pickWork(chance: Prng): { waitMs: number; mishap: Mishap } {
-  return { waitMs: chance.pick(WAITS_MS), mishap: chance.chance(0.3) ? chance.pick(MISHAPS) : 'none' };
+  return { waitMs: chance.pick(WAITS_MS), mishap: chance.chance(0.35) ? chance.pick(MISHAPS) : 'none' };
 }
 
 function pickPosting(chance: Prng) {
@@ -46,6 +51,7 @@ function pickOrder(chance: Prng, child: Order['child']) {
     isDeclined: chance.chance(0.25),
     approvalMs: chance.pick([null, null, 1000, 8000]),
     approveAfterMs: chance.pick([null, 0, 900, 5000]),
+    items: chance.pick([0, 0, 0, 3, 4]),
     child,
     childTimeoutMs: child === null ? null : chance.pick([null, null, null, 2000, 10_000]),
   };
@@ -70,6 +76,18 @@ export function read(recorder: Recorder, via: number, pipeline: string, key: str
   if (pipeline === 'ledger')
     return recorder.call(via, { name: 'state', ...target }, (shop) => readLines(shop, pipeline, key));
   return recorder.call(via, { name: 'get', ...target }, (shop) => getRun(shop, pipeline, key));
+}
+
+/** As a route that waits for the result, while its page asks for the phase. */
+async function awaitResult(recorder: Recorder, via: number, pipeline: string, key: string): Promise<void> {
+  const waiting = recorder.call(via, { name: 'result', pipeline, key, given: {} }, async (shop) => {
+    const ending = await awaitEnding(shop, pipeline, key, RESULT_MS);
+    await read(recorder, via + 1, pipeline, key);
+    return ending;
+  });
+  const isOver = await Promise.race([waiting, recorder.world.clock.sleep(PAGE_ASKS_AFTER_MS)]);
+  if (!isOver) await read(recorder, via, pipeline, key);
+  await waiting;
 }
 
 export const WORK_STEPS: StepKinds = {
@@ -100,9 +118,14 @@ export const WORK_STEPS: StepKinds = {
     weight: 2,
     pick: (chance) => ({
       ...pickPosting(chance),
-      timer: { name: chance.pick(['a', 'b']), afterMs: chance.pick([null, 0, 300, 3000, 3000, 20_000]) },
+      timer: { name: chance.pick(['a', 'b']), afterMs: chance.pick([null, 0, 300, 1000, 3000, 3000, 8000, 20_000]) },
+      isSetAtStart: chance.chance(0.6),
     }),
-    play: publish,
+    play({ isSetAtStart, ...posting }, recorder, via) {
+      // As a server that sets its reminders again when it boots.
+      if (isSetAtStart) recorder.atNextStart(() => publish({ ...posting, waitMs: 0, mishap: 'none' }, recorder, via));
+      return publish(posting, recorder, via);
+    },
   }),
 
   task: callStep({
@@ -153,13 +176,15 @@ export const WORK_STEPS: StepKinds = {
       hasOwnKey: chance.chance(0.4),
       delayMs: chance.pick([0, 0, 0, 1000, 15_000]),
       ifOpen: chance.pick(['update', 'update', 'reschedule', 'ignore'] as const),
+      awaitsResult: chance.chance(0.5),
     }),
-    async play({ pipeline, owner, hasOwnKey, waitMs, mishap, delayMs, ifOpen }, recorder, via) {
+    async play({ pipeline, owner, hasOwnKey, waitMs, mishap, delayMs, ifOpen, awaitsResult }, recorder, via) {
       const work = { id: recorder.newId(), waitMs, mishap };
       const key = hasOwnKey ? `${owner}/job-${work.id.replaceAll('=', '')}.` : owner;
       await recorder.call(via, { name: 'start', pipeline, key, given: { ...work, delayMs, ifOpen } }, (shop) =>
         shop.runs(pipeline).start(work, { key, ifOpen, delayMs: delayMs || undefined }),
       );
+      if (awaitsResult) await awaitResult(recorder, via, pipeline, key);
     },
   }),
 
@@ -193,15 +218,11 @@ export const WORK_STEPS: StepKinds = {
       if (pipeline === 'ledger' || how === 'get') return read(recorder, via, pipeline, key);
       if (how === 'list')
         return recorder.call(via, { name: 'list', pipeline, key: '', given: {} }, (shop) => listRuns(shop, pipeline));
-      return recorder.call(via, { name: 'result', pipeline, key, given: {} }, async (shop) => {
-        const ending = await awaitEnding(shop, pipeline, key, 20_000);
-        await read(recorder, via + 1, pipeline, key);
-        return ending;
-      });
+      return awaitResult(recorder, via, pipeline, key);
     },
   }),
 
-  /** Reads a stream. With this row, tasks and jobs write one. */
+  /** Reads a stream. With this row, tasks and jobs always write one. */
   follow: callStep({
     type: 'work',
     pick: (chance, mix) => ({ pipeline: pickPipeline(chance, mix, ['ledger', 'mail']), ago: pickRecent(chance) }),
@@ -212,7 +233,9 @@ export const WORK_STEPS: StepKinds = {
         { name: 'follow', pipeline, key, given: {} },
         async ({ app, nameOf, runs }, { thread }) => {
           const chunks: Chunk[] = [];
-          const observer = { next: (chunk: Chunk) => chunks.push(chunk), error() {} };
+          const next = (chunk: Chunk) =>
+            chunks.push(chunk.type === 'data' ? { ...chunk, data: Number(chunk.data) } : chunk);
+          const observer = { next, error() {} };
           const subscription =
             pipeline === 'ledger'
               ? app.stream(nameOf(pipeline), key).subscribe(observer)
