@@ -1,7 +1,7 @@
 /** What goes wrong with processes and their computers. */
 
 import type { Prng } from '../simulation/prng.ts';
-import { type Service, type StepKinds, stepKind, type World } from './contracts.ts';
+import { type Mix, type Service, type StepKinds, stepKind, type World } from './contracts.ts';
 import type { Computer } from './machine/contracts.ts';
 
 const MIB = 2 ** 20;
@@ -39,7 +39,32 @@ async function cutPower({ site, clock }: World, computer: Computer, downMs: numb
   await Promise.all(there.map((one) => one.restart('kill', () => clock.sleep(downMs))));
 }
 
+/** Mostly with a right clock. One that is set back must end up behind the last write, so its downtime is short. */
+function pickDowntime(chance: Prng, { site }: Mix) {
+  // Stored timers wait for such a clock, and waiting is dear on Kafka.
+  const back = {
+    downMs: chance.between(100, 5000),
+    byMs: -chance.between(16_000, site === 'kafka' ? 40_000 : 120_000),
+  };
+  const long = { downMs: chance.pick([4000, 25_000, 60_000, chance.between(60_000, 600_000)]), byMs: 0 };
+  const forward = { downMs: chance.between(100, 5000), byMs: chance.between(20_000, 3_600_000) };
+  return { how: chance.pick(['stop', 'kill'] as const), ...chance.pick([long, long, back, forward]) };
+}
+
 export const FAULTS: StepKinds = {
+  /** Every process is down, and the clocks may be set meanwhile. The story waits for its end (story.ts). */
+  downtime: stepKind({
+    type: 'fault',
+    pick: pickDowntime,
+    async play({ how, downMs, byMs }, { site: { services }, clock, auditor }) {
+      const over = clock.sleep(downMs).then(() => {
+        if (byMs === 0) return;
+        for (const computer of new Set(services.map((one) => one.computer))) computer.aheadMs += byMs;
+        auditor.hear({ type: 'clock', byMs });
+      });
+      await Promise.all(services.map((one) => one.restart(how, () => over)));
+    },
+  }),
   kill: stepKind({
     type: 'fault',
     weight: 2,
@@ -77,7 +102,7 @@ export const FAULTS: StepKinds = {
     pick: (chance) => ({
       service: chance.below(2),
       leftBytes: chance.pick([0, chance.below(64 << 10), chance.below(4 * MIB), chance.below(20 * MIB)]),
-      ms: chance.skewed(200, 40_000),
+      ms: chance.pick([chance.skewed(200, 40_000), chance.between(5000, 15_000)]),
     }),
     async play({ service, leftBytes, ms }, world) {
       const { disk } = serviceOf(world, service).computer;

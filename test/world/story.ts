@@ -8,7 +8,10 @@ import { pipelinesOf } from './app/program.ts';
 import type { Mix, Step, StepKind, Story } from './contracts.ts';
 import { SITES, STEP_KINDS } from './tables.ts';
 
-const STEPS = { min: 20, max: 120 };
+/** A step on Kafka costs several times as much. */
+const STEPS = { min: 20, max: 120, maxOnKafka: 60 };
+/** The usual waits of the app's timers, delays and schedule. What follows such a lull meets the work that comes due. */
+const LULLS_MS = [3000, 8000, 12_000, 15_000, 20_000, 20_000];
 
 export function kindOf(name: string): StepKind {
   const kind = STEP_KINDS[name];
@@ -33,23 +36,38 @@ export function storyOf(seed: number): Story {
   let work = some('work');
   // Reads alone would need no pipeline.
   while (pipelinesOf({ site, kinds: work, settings: 0 }).length === 0) work = some('work');
-  const kinds = { work, operation: some('operation'), fault: some('fault') };
-  const mix: Mix = { site, kinds: Object.values(kinds).flat(), settings: chance.next() };
+  const mix: Mix = { site, kinds: [...work, ...some('operation'), ...some('fault')], settings: chance.next() };
+  return { seed, mix, steps: pickSteps(chance, mix) };
+}
+
+/** Bursts of steps, with a few breaks in which timers, retries and schedules come due. */
+function pickSteps(chance: Prng, mix: Mix): Step[] {
   const shares = { work: 1, operation: chance.pick([0.05, 0.15, 0.3]), fault: chance.pick([0, 0.03, 0.06, 0.12]) };
-  const types = (['work', 'operation', 'fault'] as const).filter((type) => kinds[type].length > 0);
   const longGapMs = chance.pick([100, 1000, 5000]);
+  const count = chance.between(STEPS.min, mix.site === 'kafka' ? STEPS.maxOnKafka : STEPS.max);
+  const breaks = chance.pick([1, 2, 3]);
   const steps: Step[] = [];
-  const add = (type: StepKind['type'], afterMs: number): void => {
-    const kind = pickByWeight(chance, kinds[type], (name) => kindOf(name).weight);
-    steps.push({ kind, afterMs, args: kindOf(kind).pick(chance, mix) });
+  const add = (kind: string, gapMs: number): void => {
+    const last = steps.at(-1);
+    // All the rest of the story would otherwise fall into the downtime, and do nothing.
+    const downMs = last?.kind === 'downtime' ? Number(last.args.downMs) : 0;
+    steps.push({ kind, afterMs: downMs + gapMs, args: kindOf(kind).pick(chance, mix) });
   };
-  for (const count = chance.between(STEPS.min, STEPS.max); steps.length < count; ) {
-    const type = pickByWeight(chance, types, (one) => shares[one]);
-    add(type, chance.pick([0, chance.below(10), chance.below(100), chance.below(longGapMs)]));
+  const anyOf = (type: StepKind['type']): string => {
+    const kinds = mix.kinds.filter((name) => kindOf(name).type === type);
+    return pickByWeight(chance, kinds, (name) => kindOf(name).weight);
+  };
+  while (steps.length < count) {
+    const type = pickByWeight(chance, ['work', 'operation', 'fault'] as const, (one) => shares[one]);
+    add(anyOf(type), chance.pick([0, chance.below(10), chance.below(100), chance.below(longGapMs)]));
     // An operation is soon over, and a fault would rarely meet it by chance.
-    if (type === 'operation' && chance.chance(2 * shares.fault)) add('fault', chance.skewed(0, 100));
+    if (type === 'operation' && chance.chance(2 * shares.fault)) add(anyOf('fault'), chance.skewed(0, 100));
+    if (!chance.chance(breaks / count)) continue;
+    const lullMs = chance.pick(LULLS_MS) + chance.between(-20, 40);
+    if (shares.fault > 0 && chance.chance(0.5)) add('downtime', chance.pick([5, 50, 500]));
+    else add(anyOf(shares.fault > 0 && chance.chance(0.7) ? 'fault' : 'operation'), lullMs);
   }
-  return { seed, mix, steps };
+  return steps;
 }
 
 /** The story with only the steps at these indexes, each at its old time. */
