@@ -10,8 +10,6 @@ import type { SoakOptions } from './options.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
-/** Each batch has a process of its own, because Node.js keeps a few megabytes of each world. */
-const WORLDS_PER_PROCESS = 100;
 
 /** `npm run soak -- seeds`: every test that plays seeds. */
 export function seedsSoak({ seeds }: SoakOptions): Promise<string | null> {
@@ -22,11 +20,10 @@ export function seedsSoak({ seeds }: SoakOptions): Promise<string | null> {
 
 /** `npm run soak -- world`: seeds of the simulated world, until one fails. */
 export async function worldSoak({ seed }: SoakOptions): Promise<string | null> {
-  for (let from = seed; ; from += WORLDS_PER_PROCESS) {
-    const args = [`${root}/dist/test/world/run.js`, `--from=${from}`, `--count=${WORLDS_PER_PROCESS}`];
-    const [exitCode] = await once(spawn(process.execPath, args, { stdio: 'inherit' }), 'close');
-    if (exitCode !== 0) return 'a seed has failed';
-  }
+  // It loads the Kafka client and esbuild, which other soaks would count as their memory.
+  const { Runner } = await import('../world/runner.ts');
+  console.log(`Playing the seeds from ${seed} on. Ctrl-C ends it, and prints the summary`);
+  return (await new Runner({ playsMax: 100 }).runMany({ from: seed })) ? null : 'a seed has failed';
 }
 
 /** `npm run soak -- idle`: as many idle clients as asked for. */

@@ -14,11 +14,11 @@ const MINUTE_MS = 60_000;
 /** How long steps may take after the last one has begun, and the app to start after that. */
 const SETTLE_MS = 15 * MINUTE_MS;
 const FINISH_MS = 120 * MINUTE_MS;
-/** Far more than any story needs. */
-const TASKS_MAX = 3_000_000;
+/** Far more than any story needs: in all, and within one second of its time. */
+const TASKS_MAX = { story: 2_000_000, second: 100_000 };
 
 export interface Result {
-  readonly failure: Violation | null;
+  readonly failure: Pick<Violation, 'rule' | 'message'> | null;
   /** Of the transcript, and of how many tasks had run at each line. */
   readonly digest: string;
   /** The operations and faults that have overlapped, as `pairOf` names them. */
@@ -53,8 +53,11 @@ class Play {
   async run(): Promise<Result> {
     const clock = this.#clock;
     clock.later(0, () => this.#play().then(() => this.#end(null), this.#fail));
+    let second = { endMs: 0, tasksBefore: 0 };
     await clock.run(() => {
-      if (clock.tasks > TASKS_MAX) this.#end(new Violation('the world never rests', `at ${clock.nowMs} ms`));
+      if (clock.nowMs >= second.endMs) second = { endMs: clock.nowMs + 1000, tasksBefore: clock.tasks };
+      if (clock.tasks > TASKS_MAX.story || clock.tasks - second.tasksBefore > TASKS_MAX.second)
+        this.#end(new Violation('the world never rests', `${clock.tasks} tasks by ${clock.nowMs} ms`));
       return this.#failure !== undefined;
     }, this.#fail);
     const [failure, digest] = [this.#failure ?? null, this.#transcript.digest('base64')];
@@ -63,7 +66,9 @@ class Play {
 
   async #play(): Promise<void> {
     const clock = this.#clock;
+    const cancel = clock.later(SETTLE_MS, () => this.#end(new Violation('the site does not start', 'it hangs')));
     const { world, services } = await this.#build();
+    cancel();
     const untilReady = (): Promise<void> =>
       this.#until(
         () => services.every(({ running }) => running?.isReady),
@@ -110,16 +115,20 @@ class Play {
   async #playStep(step: Step, world: World): Promise<void> {
     const { type, play } = kindOf(step.kind);
     this.#note(`${step.kind} ${JSON.stringify(step.args)}`);
-    for (const { kind } of this.#open) {
-      if (type === 'fault' && kindOf(kind).type === 'operation') this.#pairs.add(pairOf(kind, step.kind));
-      if (type === 'operation' && kindOf(kind).type === 'fault') this.#pairs.add(pairOf(step.kind, kind));
-    }
     this.#open.add(step);
+    // A step that is over at once has found nothing to do.
+    if (type !== 'work') this.#clock.later(0, () => this.#notePairs());
     if (type === 'fault') world.auditor.hear({ type: 'fault', kind: step.kind });
     await play(step.args, world);
     this.#open.delete(step);
     if (type === 'fault') world.auditor.hear({ type: 'healed', kind: step.kind });
     if (type !== 'work') this.#note(`${step.kind} is over`);
+  }
+
+  #notePairs(): void {
+    const open = (type: string) => [...this.#open].filter(({ kind }) => kindOf(kind).type === type);
+    for (const operation of open('operation'))
+      for (const fault of open('fault')) this.#pairs.add(pairOf(operation.kind, fault.kind));
   }
 
   async #until(isDone: () => boolean, violation: () => Violation): Promise<void> {
