@@ -289,6 +289,8 @@ function handleOf(fd: number, later: (name: string, args: readonly unknown[]) =>
 }
 
 function absolute(path: Path): string {
+  // Most paths are normalized already, and `resolve` is slow.
+  if (typeof path === 'string' && /^(\/[^/.][^/]*)+$/.test(path)) return path;
   return posix.resolve(WORKING_DIRECTORY, typeof path === 'string' ? path : fileURLToPath(path));
 }
 
@@ -301,9 +303,9 @@ function statsOf(node: Node, isBig = false): object {
   const size = node instanceof File ? node.content.size : BLOCK_BYTES;
   const mode = node.mode | (node instanceof File ? S_IFREG : S_IFDIR);
   const numbers = { dev: 1, ino, uid: USER_ID, mode, size, mtimeMs, birthtimeMs };
+  if (!isBig) return Object.assign(numbers, kindOf(node));
   const all = Object.entries({ ...numbers, mtimeNs: mtimeMs * 1e6, birthtimeNs: birthtimeMs * 1e6 });
-  const values = isBig ? Object.fromEntries(all.map(([name, value]) => [name, BigInt(Math.floor(value))])) : numbers;
-  return { ...values, ...kindOf(node) };
+  return { ...Object.fromEntries(all.map(([name, value]) => [name, BigInt(Math.floor(value))])), ...kindOf(node) };
 }
 
 function raise(error: Error): never {
