@@ -44,6 +44,26 @@ t('get does not show a start that was unread on Kafka when its key was erased', 
   assert.is(failure?.message, undefined);
 });
 
+t('on Kafka, a growth and a rolling deploy interrupt no job and no step', async () => {
+  const order = { pipeline: 'order', owner: 'dee', waitMs: 3000, mishap: 'none', at: 'charge', isDeclined: false };
+  const plain = { approvalMs: null, approveAfterMs: null, child: null, childTimeoutMs: null };
+  const work = Array.from({ length: 8 }, (_, via): Step[] => [
+    { kind: 'job', afterMs: 1000, args: { ...JOB, waitMs: 3000, via, waitsForStart: true } },
+    { kind: 'workflow', afterMs: 0, args: { ...order, ...plain, via, waitsForStart: true } },
+  ]).flat();
+  const growths = ['mail', 'order'].map(
+    (topic): Step => ({ kind: 'grow', afterMs: 0, args: { topic, partitions: 4 } }),
+  );
+  const steps = [...work, ...growths, ...work, { kind: 'deploy', afterMs: 0, args: {} }, ...work];
+  const lines: string[] = [];
+  // With these settings, each topic begins with one partition.
+  const mix = { site: 'kafka', kinds: ['job', 'workflow'], settings: 5 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /no partition of topic mail.*events grow mail --partitions/);
+  assert.match(lines.join('\n'), /partition \d moves, and \d+ of its tasks keep running here/);
+});
+
 // A seed accepts any refusal of a command, so it would also pass if none ever worked.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [

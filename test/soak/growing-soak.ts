@@ -1,4 +1,4 @@
-/** `npm run soak -- growing`: the run of faults/rebalances.test.ts at full size, on Apache Kafka and Apache ZooKeeper. */
+/** `npm run soak -- growing`: real processes share a workflow on Apache Kafka and Apache ZooKeeper, while its topic grows. */
 
 import { growingRun } from '../kills/growing-run.ts';
 import type { SoakOptions } from './options.ts';

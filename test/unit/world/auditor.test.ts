@@ -390,7 +390,7 @@ const CASES: Record<string, Record<string, Case>> = {
   },
   'a job or a step keeps its id': {
     'another id'(s, isBroken) {
-      s.work('a', 'run', { token: '1' });
+      s.work('a', 'run', { how: 'threw', token: '1' });
       s.work('a', 'run', { token: isBroken ? '2' : '1' });
     },
   },
@@ -548,6 +548,20 @@ const CASES: Record<string, Record<string, Case>> = {
     'a call that outlasts a handover'(s, isBroken) {
       s.work('a', 'handle', { ended: 100, how: isBroken ? 'returned' : 'killed' });
       s.work('a', 'handle', { process: 2 });
+    },
+  },
+  'a job, step or task that has returned runs again only after a fault': {
+    'a repeat in a calm world'(s, isBroken) {
+      s.work('a', 'run');
+      if (!isBroken) s.troubles.push(s.next());
+      s.work('a', 'run');
+    },
+  },
+  'a job, step or task is interrupted only by a fault, a move, or the stop of its own process': {
+    'a step that a rebalance aborts'(s, isBroken) {
+      s.lives.push({ began: 0, readyAt: 0, ended: isBroken ? Infinity : 0 });
+      s.work('a', 'charge', { how: 'aborted' });
+      s.work('a', 'charge', { process: 2 });
     },
   },
 };

@@ -7,6 +7,7 @@ import type { History, Rules } from './history.ts';
 import { LEDGER_RULES } from './ledger.ts';
 import { OPERATION_RULES } from './operations.ts';
 import { ORDER_RULES } from './orders.ts';
+import { REPEAT_RULES } from './repeats.ts';
 import { RESTART_RULES } from './restarts.ts';
 import { RUN_RULES } from './runs.ts';
 import { timelinesOf } from './timelines.ts';
@@ -19,6 +20,7 @@ export const RULES: Rules = {
   ...ORDER_RULES,
   ...OPERATION_RULES,
   ...RESTART_RULES,
+  ...REPEAT_RULES,
 };
 
 export function* audit(history: History): Iterable<{ readonly rule: string; readonly detail: string }> {

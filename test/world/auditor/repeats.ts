@@ -1,0 +1,43 @@
+/** When the manual lets a job, a step or a task run again (docs/jobs.md, operations.md). Their effects are outside, so a repeat shows in no state. */
+
+import { type Attempt, type History, mayBeBetween, overlap, pieceOf, possible, type Rules, timeOf } from './history.ts';
+
+/** A fault can still cost a commit this long after its end, because sessions and requests time out. */
+const AFTERMATH_MS = 60_000;
+/** No work takes this long unless it hangs, and then its timeout aborts it. */
+const HANGING_MS = 15_000;
+/** These return their effects with their result, so a repeat does no harm. A consumer has its own rule. */
+const OTHER_PARTS = ['handle', 'timer', 'consume'];
+
+/** Each call of a job, a step or a task that ended in this way, with the next call for the same work. */
+function* repeatsAfter(history: History, how: Attempt['how']): Iterable<readonly [Attempt, Attempt]> {
+  const attempts = history.attempts.filter(({ part }) => !OTHER_PARTS.includes(part));
+  for (const last of attempts.filter((one) => one.how === how && !one.isDoubtful)) {
+    const again = attempts.find((one) => one.began > last.began && pieceOf(one) === pieceOf(last));
+    if (again !== undefined && !isExplained(history, last, again)) yield [last, again];
+  }
+}
+
+function isExplained(history: History, last: Attempt, again: Attempt): boolean {
+  const span = { began: last.began - AFTERMATH_MS, ended: again.began };
+  // A seek repeats the event that has started a task, and the task may begin much later.
+  const isReplayed = last.part === 'task' && possible(history, 'seek').some(({ began }) => began < again.began);
+  return isReplayed || history.troubles.some((trouble) => overlap(trouble, span));
+}
+
+export const REPEAT_RULES: Rules = {
+  *'a job, step or task that has returned runs again only after a fault'(history) {
+    for (const [last, again] of repeatsAfter(history, 'returned'))
+      yield `${pieceOf(last)} returned ${timeOf(last)}, and began again ${timeOf(again)}`;
+  },
+
+  *'a job, step or task is interrupted only by a fault, a move, or the stop of its own process'(history) {
+    for (const [last, again] of repeatsAfter(history, 'aborted')) {
+      const hasStopped = (history.lives[last.process - 1]?.ended ?? Infinity) < last.ended;
+      const mayHaveMoved = history.onKafkaSince > 0 && history.onKafkaSince < last.ended;
+      const isRetried = possible(history, 'retry').some((retry) => mayBeBetween(last, retry, again));
+      if (!hasStopped && !mayHaveMoved && !isRetried && last.ended - last.began < HANGING_MS)
+        yield `${pieceOf(last)} ${timeOf(last)} was aborted in process ${last.process}, and began again ${timeOf(again)}`;
+    }
+  },
+};
