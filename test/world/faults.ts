@@ -99,9 +99,16 @@ export const FAULTS: StepKinds = {
   /** Another program takes the space. The levels of a disk lie below some 20 MiB. */
   'full-disk': stepKind({
     type: 'fault',
+    weight: 3,
     pick: (chance) => ({
       service: chance.below(2),
-      leftBytes: chance.pick([0, chance.below(64 << 10), chance.below(4 * MIB), chance.below(20 * MIB)]),
+      leftBytes: chance.pick([
+        0,
+        chance.below(64 << 10),
+        chance.below(3 * MIB),
+        chance.below(5 * MIB),
+        chance.below(20 * MIB),
+      ]),
       ms: chance.pick([chance.skewed(200, 40_000), chance.between(5000, 15_000)]),
     }),
     async play({ service, leftBytes, ms }, world) {
@@ -125,6 +132,7 @@ export const FAULTS: StepKinds = {
   /** The computer comes back from a power cut with a clock that is behind. */
   'wrong-clock': stepKind({
     type: 'fault',
+    weight: 1.5,
     pick: (chance) => ({ service: chance.below(2), byMs: -chance.between(5000, 60_000) }),
     async play({ service, byMs }, world) {
       const { computer } = serviceOf(world, service);

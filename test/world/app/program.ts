@@ -41,7 +41,7 @@ const LEDGER_KINDS = ['publish', 'delay', 'request', 'timer', 'task', 'tenants',
 const HANDLERS: Readonly<Record<string, Row>> = {
   ledger: { kinds: LEDGER_KINDS, define: defineLedger },
   mirror: { kinds: [...LEDGER_KINDS, 'workflow', 'child'], define: defineMirror },
-  mail: { kinds: ['job'], define: (parts) => defineQueue(parts, 'mail') },
+  mail: { kinds: ['job', 'backlog'], define: (parts) => defineQueue(parts, 'mail') },
   report: { kinds: ['job'], sinceVersion: 3, define: (parts) => defineQueue(parts, 'report') },
   tick: { kinds: ['schedule'], define: defineTick },
   order: { kinds: ['workflow', 'child'], define: defineOrder },
@@ -90,7 +90,7 @@ function settingsOf(mix: Mix, version: number) {
       },
       inFlightMax: chance.pick([2, null]),
     },
-    hasStreams: chance.chance(0.6) || mix.kinds.includes('follow'),
+    hasStreams: chance.chance(0.75) || mix.kinds.includes('follow'),
   };
 }
 

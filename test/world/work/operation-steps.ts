@@ -3,6 +3,7 @@
 import { acknowledged, covers, type Target } from '../auditor/history.ts';
 import { timelinesOf } from '../auditor/timelines.ts';
 import type { Host, StepKinds } from '../contracts.ts';
+import { cancelRun, drop, EVERY_KEY, inPause } from './commands.ts';
 import { release, retryStuck } from './finish.ts';
 import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './picks.ts';
 import type { Recorder } from './recorder.ts';
@@ -10,7 +11,6 @@ import { read } from './work-steps.ts';
 
 type GroupSummary = { group: string; partitions: { partition: number; offset: number }[] };
 
-const EVERY_KEY = { key: '', isPrefix: true };
 const DATA_DIRECTORY = '/world/app/data/';
 
 /** The ids that an erase has to remove from every file. A child's key is not its parent's, so only a prefix covers it. */
@@ -25,33 +25,18 @@ function filesWith({ thread }: Host, ids: readonly string[]): string[] {
   return ids.flatMap((id) => thread.computer.disk.find(id)).filter((path) => path.startsWith(DATA_DIRECTORY));
 }
 
-function drop(recorder: Recorder, via: number, pipeline: string, key: string, id?: string): Promise<unknown> {
-  return recorder.call(via, { name: 'drop', pipeline, key, given: { id } }, ({ app, nameOf }) =>
-    app.cancel(nameOf(pipeline), id === undefined ? { key } : { key, id }),
-  );
-}
-
 export const OPERATION_STEPS: StepKinds = {
   pause: callStep({
     type: 'operation',
     pick: (chance, mix) => ({
-      pipeline: pickPipeline(chance, mix, ['ledger', 'mirror', 'mail', 'mail', 'order', 'shipping', 'label']),
+      pipeline: pickPipeline(chance, mix, ['ledger', 'mirror', 'mail', 'order', 'shipping', 'label']),
       isTasksOnly: chance.chance(0.4),
       forMs: chance.pick([100, 3000, 10_000, 40_000]),
-      dropsBacklog: chance.chance(0.5),
     }),
-    async play({ pipeline, isTasksOnly, forMs, dropsBacklog }, recorder, via) {
-      const only = isTasksOnly ? 'tasks' : undefined;
-      await recorder.call(via, { name: 'pause', pipeline, ...EVERY_KEY, given: { only } }, ({ app, nameOf }) =>
-        app.pause(nameOf(pipeline), { only }),
-      );
-      await recorder.world.clock.sleep(forMs);
-      if (dropsBacklog && (pipeline === 'ledger' || pipeline === 'mail'))
-        for (const key of KEYS) await drop(recorder, via, pipeline, key);
-      await recorder.insist(via + 1, { name: 'resume', pipeline, ...EVERY_KEY, given: {} }, ({ app, nameOf }) =>
-        app.resume(nameOf(pipeline)),
-      );
-    },
+    play: ({ pipeline, isTasksOnly, forMs }, recorder, via) =>
+      inPause(recorder, via, { pipeline, only: isTasksOnly ? 'tasks' : undefined }, () =>
+        recorder.world.clock.sleep(forMs),
+      ),
   }),
 
   cancel: callStep({
@@ -70,10 +55,7 @@ export const OPERATION_STEPS: StepKinds = {
         const id = isOneEvent ? acknowledged(recorder.history, 'post', { key }).at(-1)?.given.id : undefined;
         await drop(recorder, via, pipeline, key, id);
       } else if (isByRuntime) await drop(recorder, via, pipeline, key);
-      else
-        await recorder.call(via, { name: 'cancel', pipeline, key, given: { undo, isSelective: false } }, (shop) =>
-          shop.runs(pipeline).cancel(key, { undo }),
-        );
+      else await cancelRun(recorder, via, pipeline, key, undo);
       await read(recorder, via + 1, pipeline, key);
     },
   }),

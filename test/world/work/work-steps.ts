@@ -1,27 +1,33 @@
 /** The kinds of work, and reads. A seed's mix turns each row on or off. */
 
-import type { Prng } from '../../simulation/prng.ts';
+import { Prng } from '../../simulation/prng.ts';
 import { type Chunk, type Line, type Mishap, ORDER_PARTS, type Order, type Posting } from '../auditor/history.ts';
-import type { StepKinds } from '../contracts.ts';
+import type { Mix, StepKinds } from '../contracts.ts';
+import { cancelRun, drop, inPause } from './commands.ts';
 import { consume } from './consumer.ts';
 import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './picks.ts';
 import { awaitEnding, getRun, listRuns, readLines } from './reads.ts';
 import type { Recorder } from './recorder.ts';
 
-const MISHAPS: readonly Mishap[] = [
-  ...(['throws', 'throws', 'unavailable', 'later', 'much-later', 'much-later', 'much-later'] as const),
-  ...(['hangs', 'broken', 'broken', 'fatal'] as const),
-];
-const WAITS_MS = [0, 0, 0, 0, 5, 5, 40, 40, 400, 400, 3000, 12_000, 12_000];
+const MISHAPS: readonly Mishap[] = ['throws', 'throws', 'unavailable', 'later', 'hangs', 'broken', 'broken', 'fatal'];
+const WAITS_MS = [0, 0, 0, 0, 5, 5, 40, 40, 400, 400, 3000, 12_000];
+const SLOW_MS = 12_000;
 const RESULT_MS = 45_000;
 const PAGE_ASKS_AFTER_MS = 100;
 
-function pickWork(chance: Prng): { waitMs: number; mishap: Mishap } {
-  return { waitMs: chance.pick(WAITS_MS), mishap: chance.chance(0.35) ? chance.pick(MISHAPS) : 'none' };
+/** In some seeds, the outside service is often slow, or often asks for a long wait. Faults then always find work that is half done. */
+function pickWork(chance: Prng, { settings }: Mix): { waitMs: number; mishap: Mishap } {
+  const service = new Prng(~settings);
+  const [slowShare, busyShare] = [service.pick([0, 0.35]), service.pick([0.02, 0.25])];
+  const mishap = chance.chance(0.3) ? chance.pick(MISHAPS) : 'none';
+  return {
+    waitMs: chance.chance(slowShare) ? SLOW_MS : chance.pick(WAITS_MS),
+    mishap: chance.chance(busyShare) ? 'much-later' : mishap,
+  };
 }
 
-function pickPosting(chance: Prng) {
-  return { pipeline: 'ledger', key: chance.pick(KEYS), ...pickWork(chance) };
+function pickPosting(chance: Prng, mix: Mix) {
+  return { pipeline: 'ledger', key: chance.pick(KEYS), ...pickWork(chance, mix) };
 }
 
 type Posted = Omit<Posting, 'id'> & { readonly key: string; readonly priority?: number };
@@ -42,9 +48,9 @@ function publish({ key, priority, waitMs, mishap, delayMs, timer, task }: Posted
   });
 }
 
-function pickOrder(chance: Prng, child: Order['child']) {
+function pickOrder(chance: Prng, mix: Mix, child: Order['child']) {
   return {
-    ...pickWork(chance),
+    ...pickWork(chance, mix),
     pipeline: 'order',
     owner: chance.pick(KEYS),
     at: chance.pick(ORDER_PARTS),
@@ -69,6 +75,28 @@ async function startOrder(args: ReturnType<typeof pickOrder>, recorder: Recorder
   await recorder.call(via + 1, { name: 'approve', pipeline, key, given: {} }, (shop) =>
     shop.runs(pipeline).send(key, 'approved'),
   );
+}
+
+function pickJob(chance: Prng, mix: Mix) {
+  return {
+    ...pickWork(chance, mix),
+    pipeline: chance.pick(['mail', 'mail', 'report']),
+    owner: chance.pick(KEYS),
+    hasOwnKey: chance.chance(0.4),
+    delayMs: chance.pick([0, 0, 0, 1000, 15_000]),
+    ifOpen: chance.pick(['update', 'update', 'reschedule', 'ignore'] as const),
+    awaitsResult: chance.chance(0.5),
+  };
+}
+
+async function startJob(args: ReturnType<typeof pickJob>, recorder: Recorder, via: number): Promise<void> {
+  const { pipeline, owner, hasOwnKey, waitMs, mishap, delayMs, ifOpen, awaitsResult } = args;
+  const work = { id: recorder.newId(), waitMs, mishap };
+  const key = hasOwnKey ? `${owner}/job-${work.id.replaceAll('=', '')}.` : owner;
+  await recorder.call(via, { name: 'start', pipeline, key, given: { ...work, delayMs, ifOpen } }, (shop) =>
+    shop.runs(pipeline).start(work, { key, ifOpen, delayMs: delayMs || undefined }),
+  );
+  if (awaitsResult) await awaitResult(recorder, via, pipeline, key);
 }
 
 export function read(recorder: Recorder, via: number, pipeline: string, key: string): Promise<unknown> {
@@ -96,13 +124,13 @@ export const WORK_STEPS: StepKinds = {
   delay: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance) => ({ ...pickPosting(chance), delayMs: chance.pick([300, 3000, 20_000, 40_000]) }),
+    pick: (chance, mix) => ({ ...pickPosting(chance, mix), delayMs: chance.pick([300, 3000, 20_000, 40_000]) }),
     play: publish,
   }),
 
   request: callStep({
     type: 'work',
-    pick: (chance) => ({ ...pickPosting(chance), isRepeated: chance.chance(0.5) }),
+    pick: (chance, mix) => ({ ...pickPosting(chance, mix), isRepeated: chance.chance(0.5) }),
     async play({ key, waitMs, mishap, isRepeated }, recorder, via) {
       const given = { id: recorder.newId(), waitMs, mishap };
       const event = { type: 'posted', id: given.id, partitionkey: key, data: given };
@@ -116,8 +144,8 @@ export const WORK_STEPS: StepKinds = {
   timer: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance) => ({
-      ...pickPosting(chance),
+    pick: (chance, mix) => ({
+      ...pickPosting(chance, mix),
       timer: { name: chance.pick(['a', 'b']), afterMs: chance.pick([null, 0, 300, 1000, 3000, 3000, 8000, 20_000]) },
       isSetAtStart: chance.chance(0.6),
     }),
@@ -131,12 +159,12 @@ export const WORK_STEPS: StepKinds = {
   task: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance) => ({
-      ...pickPosting(chance),
+    pick: (chance, mix) => ({
+      ...pickPosting(chance, mix),
       waitMs: 0,
       task: {
         name: chance.pick(['a', 'b']),
-        work: chance.chance(0.8) ? pickWork(chance) : null,
+        work: chance.chance(0.8) ? pickWork(chance, mix) : null,
         eager: chance.chance(0.5),
       },
     }),
@@ -166,25 +194,34 @@ export const WORK_STEPS: StepKinds = {
       consume(recorder, via, concurrency, recorder.world.clock.sleep(forMs)),
   }),
 
-  job: callStep({
+  job: callStep({ type: 'work', weight: 3, pick: pickJob, play: startJob }),
+
+  /** Callers start jobs in a short pause. Some of those are cancelled before the worker has seen them. */
+  backlog: callStep({
     type: 'work',
-    weight: 3,
-    pick: (chance) => ({
-      ...pickWork(chance),
-      pipeline: chance.pick(['mail', 'mail', 'report']),
-      owner: chance.pick(KEYS),
-      hasOwnKey: chance.chance(0.4),
-      delayMs: chance.pick([0, 0, 0, 1000, 15_000]),
-      ifOpen: chance.pick(['update', 'update', 'reschedule', 'ignore'] as const),
-      awaitsResult: chance.chance(0.5),
+    weight: 0.5,
+    pick: (chance, mix) => ({
+      pipeline: 'mail',
+      forMs: chance.pick([20, 300, 300, 2000]),
+      jobs: Array.from({ length: chance.between(1, 3) }, () => ({
+        ...pickJob(chance, mix),
+        ...(chance.chance(0.7) && { waitMs: 0, mishap: 'none' as const, delayMs: 0 }),
+        cancelBy: chance.pick([null, null, 'handle', 'runtime', 'runtime'] as const),
+      })),
     }),
-    async play({ pipeline, owner, hasOwnKey, waitMs, mishap, delayMs, ifOpen, awaitsResult }, recorder, via) {
-      const work = { id: recorder.newId(), waitMs, mishap };
-      const key = hasOwnKey ? `${owner}/job-${work.id.replaceAll('=', '')}.` : owner;
-      await recorder.call(via, { name: 'start', pipeline, key, given: { ...work, delayMs, ifOpen } }, (shop) =>
-        shop.runs(pipeline).start(work, { key, ifOpen, delayMs: delayMs || undefined }),
-      );
-      if (awaitsResult) await awaitResult(recorder, via, pipeline, key);
+    async play({ pipeline, forMs, jobs }, recorder, via) {
+      const waiting: Promise<void>[] = [];
+      await inPause(recorder, via, { pipeline, only: undefined }, async () => {
+        waiting.push(
+          ...jobs.map((job) => startJob({ ...job, pipeline, hasOwnKey: false, awaitsResult: true }, recorder, via)),
+        );
+        await recorder.world.clock.sleep(forMs);
+        for (const { owner, cancelBy } of jobs) {
+          if (cancelBy === 'handle') await cancelRun(recorder, via + 1, pipeline, owner, true);
+          if (cancelBy === 'runtime') await drop(recorder, via + 1, pipeline, owner);
+        }
+      });
+      await Promise.all(waiting);
     },
   }),
 
@@ -196,12 +233,17 @@ export const WORK_STEPS: StepKinds = {
     play: (_, recorder, via) => recorder.reach(via, (shop) => shop.runs('tick').start(null, { key: 'schedule' })),
   }),
 
-  workflow: callStep({ type: 'work', weight: 2, pick: (chance) => pickOrder(chance, null), play: startOrder }),
+  workflow: callStep({
+    type: 'work',
+    weight: 2,
+    pick: (chance, mix) => pickOrder(chance, mix, null),
+    play: startOrder,
+  }),
 
   child: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance) => pickOrder(chance, chance.pick(['shipping', 'label'] as const)),
+    pick: (chance, mix) => pickOrder(chance, mix, chance.pick(['shipping', 'label'] as const)),
     play: startOrder,
   }),
 
