@@ -64,12 +64,23 @@ t('on Kafka, a growth and a rolling deploy interrupt no job and no step', async 
   assert.match(lines.join('\n'), /partition \d moves, and \d+ of its tasks keep running here/);
 });
 
-// A seed accepts any refusal of a command, so it would also pass if none ever worked.
+t('a cancel that a web process stores under a new name reaches a worker with the old one', async () => {
+  const start = { kind: 'job', args: { ...JOB, delayMs: 15_000 } };
+  const steps = [{ kind: 'web-first', afterMs: 100, args: { pipeline: 'mail', renames: true, start } }];
+  const lines: string[] = [];
+  const mix = { site: 'log', kinds: ['job', 'web-first'], settings: 1 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /stores events until a worker joins.*acknowledged: cancel/s);
+});
+
+// A step that does nothing passes a seed too.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [
     ['grow', { topic: 'mail', partitions: 5 }, /topic mail has grown from \d to 5 partitions/],
     ['backup', {}, /holds the backup/],
     ['restore', { back: 0, ageMs: 0 }, /it becomes the data directory/],
+    ['continuous-backup', { acknowledge: true, ageMs: 0 }, /restoring the moment of/],
     ['rename', { pipeline: 'mail', isBack: false }, /the configuration of the program differs/],
     ['move', { aborts: false, backAfterMs: null }, /has taken .* to kafka:.*the move of .* is complete/s],
     ['move', { aborts: false, backAfterMs: null }, /has taken .* to the event log.*the move of .* is complete/s],

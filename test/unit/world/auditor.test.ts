@@ -47,6 +47,7 @@ class Script {
   readonly isAlone = true;
   readonly jumps: History['jumps'][number][] = [];
   readonly trimmedSince = Infinity;
+  readonly gaps: History['gaps'][number][] = [];
   readonly onKafkaSince = Infinity;
   hasSchedule = false;
   hasConsumer = false;
@@ -151,6 +152,11 @@ const CASES: Record<string, Record<string, Case>> = {
       s.post('ab');
       s.call('drop', { id: 'a' });
       s.restWith(isBroken ? '' : 'b');
+    },
+    'a loss by retention, of which only a consumer was told'(s, isBroken) {
+      s.post('a');
+      s.gaps.push({ at: s.next().began, isOfConsumer: isBroken });
+      s.restWith('');
     },
     'a delayed event that a seek back has cleared'(s, isBroken) {
       s.post('a', { delayMs: 100 });

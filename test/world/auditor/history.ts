@@ -208,6 +208,8 @@ export interface History {
   readonly jumps: readonly { readonly at: number; readonly byMs: number }[];
   /** Since when topics may have lost handled events. */
   readonly trimmedSince: number;
+  /** When the log has warned that retention removed events of the ledger before a group read them. */
+  readonly gaps: readonly { readonly at: number; readonly isOfConsumer: boolean }[];
   /** Since when the topics are on Kafka. */
   readonly onKafkaSince: number;
   readonly hasSchedule: boolean;
@@ -265,6 +267,11 @@ export function mayBeDropped(history: History, call: Span & Target, read: Span):
 export function jumpedIn({ jumps, isAlone }: History, { began, ended }: Span): number {
   const counted = jumps.filter((jump) => jump.at < ended && (jump.at > began || !isAlone));
   return counted.reduce((sum, { byMs }) => sum + Math.abs(byMs), 0);
+}
+
+/** Whether retention may have removed the event unread. The log has to say so. */
+export function mayHaveExpired({ gaps }: History, post: Span, read: Span, isOfConsumer: boolean): boolean {
+  return gaps.some((gap) => gap.isOfConsumer === isOfConsumer && mayBeBetween(post, at(gap.at), read));
 }
 
 export function isLasting({ mishap }: Pick<Work, 'mishap'>): boolean {

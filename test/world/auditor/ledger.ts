@@ -14,6 +14,7 @@ import {
   type Line,
   mayBeBetween,
   mayBeErased,
+  mayHaveExpired,
   overlap,
   possible,
   type Rules,
@@ -79,10 +80,11 @@ function maySkip(history: History, seek: Call<'seek'>, post: Call<'post'>): bool
   return !isDelayed || isUnsure || history.onKafkaSince < seek.ended;
 }
 
-/** Whether an operator may have removed the event before it was handled, or its effect afterwards. */
+/** Whether an operator or retention may have removed the event before it was handled, or its effect afterwards. */
 function mayBeGone(history: History, post: Call<'post'>, read: Span): boolean {
   const drops = possible(history, 'drop', post).filter(({ given }) => (given.id ?? post.given.id) === post.given.id);
   const skips = possible(history, 'seek').filter((seek) => maySkip(history, seek, post));
+  if (mayHaveExpired(history, post, read, false)) return true;
   return mayBeErased(history, post, read) || [...drops, ...skips].some((call) => mayBeBetween(post, call, read));
 }
 

@@ -10,6 +10,7 @@ import {
   isLasting,
   mayBeBetween,
   mayBeErased,
+  mayHaveExpired,
   type NotErased,
   overlap,
   possible,
@@ -143,7 +144,11 @@ export const OPERATION_RULES: Rules = {
       const laterIds = posts.filter((one) => one.key === post.key && isBefore(post, one)).map(({ given }) => given.id);
       const early = consumedIn(history).find((one) => laterIds.includes(one.id) && !(first && isBefore(first, one)));
       const missedBy = early ?? (first === undefined && history.hasConsumer ? history.surveys.at(-1) : undefined);
-      if (missedBy !== undefined && !mayBeErased(history, post, missedBy))
+      if (
+        missedBy !== undefined &&
+        !mayBeErased(history, post, missedBy) &&
+        !mayHaveExpired(history, post, missedBy, true)
+      )
         yield `the consumer had not finished ${post.given.id} ${timeOf(missedBy)}`;
     }
   },

@@ -25,12 +25,10 @@ export async function runCommand(world: World, words: readonly string[]): Promis
   world.note(`threadkeeper ${command}`);
   const { exitCode, output } = await execute(world, running.host.thread, words);
   if (exitCode === 0 || exitCode === null) return exitCode === 0;
-  const span = { began, ended: clock.nowMs };
   const situation = {
-    ...span,
     history: auditor.history,
     isProcessGone: wasGuest || !running.isReady || !takesCommands(running),
-    meetsOutage: meetsOutage(auditor, span),
+    meetsOutage: meetsOutage(auditor, { began, ended: clock.nowMs }),
     isMoving: wasMoving || operatorOf(world).isMoving,
   };
   if (isRightRefusal(command, output, situation)) return false;

@@ -1,8 +1,8 @@
 /** When a command may fail. Each row has a refusal that the manual names, and the situation in which it is right. */
 
-import { type History, possible, type Span } from '../auditor/history.ts';
+import { type History, possible } from '../auditor/history.ts';
 
-export interface Situation extends Span {
+export interface Situation {
   readonly history: History;
   /** Whether the process has ended or begun to stop meanwhile, or is a guest in its data directory. */
   readonly isProcessGone: boolean;
@@ -26,11 +26,7 @@ function hasErased({ history }: Situation): boolean {
 
 const REFUSALS: readonly Refusal[] = [
   // Only the product has written to the old topics, so no fault makes it right to ask for their deletion.
-  {
-    of: ANY,
-    says: /^(?!.*the copy differs.*)/s,
-    when: ({ isProcessGone, meetsOutage }) => isProcessGone || meetsOutage,
-  },
+  { of: ANY, says: /^(?!.*the copy differs)/s, when: ({ isProcessGone, meetsOutage }) => isProcessGone || meetsOutage },
 
   // docs/topics.md
   { of: /^events grow/, says: /can only grow, not to/, when: always },

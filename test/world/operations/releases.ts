@@ -2,7 +2,7 @@
 
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { pipelinesOf, VERSION_MAX } from '../app/program.ts';
-import { type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
+import { type Args, type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
 
 /** Restarts one process after the other, so that two releases run side by side. */
 export async function rollOut({ site }: World, change: Partial<Release>): Promise<void> {
@@ -54,6 +54,30 @@ export const RELEASES: StepKinds = {
       const propagator = { use: 'log', options };
       world.auditor.hear({ type: 'retention', topic: '*' });
       await rollOut(world, { config: { ...release.config, propagator } });
+    },
+  }),
+  /** Deletes the ledger's events by their age or size, even if nobody has read them. */
+  expiry: stepKind({
+    type: 'operation',
+    weight: 0.5,
+    sites: ['log'],
+    pick: (chance) => ({
+      limit: chance.pick<Args>([
+        { retentionMs: 2000 },
+        { retentionMs: 20_000 },
+        { retentionBytes: 1 },
+        { retentionBytes: 2000 },
+      ]),
+    }),
+    async play({ limit }, world) {
+      const { release } = world.site;
+      if (!isOnLog(release) || !pipelinesOf(world.mix).includes('ledger')) return;
+      const propagator = {
+        use: 'log',
+        options: { ...propertiesOf(propertiesOf(release.config.propagator).options), segmentMs: 500 },
+      };
+      world.auditor.hear({ type: 'retention', topic: 'ledger' });
+      await rollOut(world, { config: { ...release.config, propagator, topics: { ledger: limit } } });
     },
   }),
 };

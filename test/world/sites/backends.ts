@@ -32,6 +32,7 @@ export class Backend {
     this.#name = name;
     this.#world = world;
     this.#computer = world.computer(name);
+    this.#computer.isDrowsy = true;
     this.address = `${world.network.addressOf(this.#computer)}:${PORTS[name]}`;
   }
 
