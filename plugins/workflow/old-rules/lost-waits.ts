@@ -52,11 +52,25 @@ export class RacedWait {
       } else if (isOpen) isUnclear ||= !this.#isBeside(earlier);
       else if (other.use.isAwaited && lost === undefined) similar.delete(earlier);
     }
-    if (!isUnclear) return void all.set(signature, similar.add(this));
-    const fix = 'tell them apart with match, or use race from the context instead of Promise.race';
-    return replay.refuse(
-      new UnsupportedError(`${labelOf(wait)} may repeat an open wait, or need its own event: ${fix}`),
-    );
+    all.set(signature, similar.add(this));
+    return isUnclear ? this.#onUnclear() : undefined;
+  }
+
+  /**
+   * An earlier wait inside an async function is open. Either it has lost a `Promise.race`, or a `Promise.all` still needs it. Both
+   * programs make the same calls, so we cannot tell. With a `version`, `race` replaces `Promise.race`, and each wait gets its own event.
+   */
+  #onUnclear(): Promise<never> | undefined {
+    const { replay } = this.#wait;
+    const label = labelOf(this.#wait);
+    if (replay.run.rules.refusesUnclearWaits) {
+      const fix = 'tell them apart with match, or use race from the context instead of Promise.race';
+      return replay.refuse(new UnsupportedError(`${label} may repeat an open wait, or need its own event: ${fix}`));
+    }
+    const found = `${label} gets an event only after an earlier wait for the same event has had one`;
+    const fix = 'If that wait has lost a Promise.race, its event is lost: use race from the context';
+    replay.services.warn('unclear wait', `${found}. ${fix}. Otherwise, tell them apart with match`);
+    return undefined;
   }
 
   listen(): void {

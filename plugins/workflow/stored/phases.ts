@@ -61,6 +61,8 @@ export interface Rules {
   readonly checksCode: boolean;
   /** A request that starts it with other data is refused. Otherwise it gets the run's result. */
   readonly refusesOtherData: boolean;
+  /** A wait that may repeat the loser of a `Promise.race` stops the run. Otherwise it gets a warning. */
+  readonly refusesUnclearWaits: boolean;
 }
 
 // biome-ignore format: a table
@@ -92,6 +94,7 @@ const RULES: Rules = {
   stopsByLetter: false,
   checksCode: true,
   refusesOtherData: true,
+  refusesUnclearWaits: false,
 };
 /** The folder old-rules has their code. */
 const OLD_RULES: Rules = {
@@ -100,6 +103,7 @@ const OLD_RULES: Rules = {
   stopsByLetter: true,
   checksCode: false,
   refusesOtherData: false,
+  refusesUnclearWaits: true,
 };
 
 export function rulesOf({ version }: Life): Rules {

@@ -167,14 +167,7 @@ class Dice {
     if (depth === 0 || this.chance() < 0.2)
       return this.#leaf(this.pick(['step', 'step', 'step', 'job', 'call', 'sleep', 'wait', 'wait']));
     const type = this.pick(['list', 'all', 'race', 'race', 'catch']);
-    const parts = [this.#tree(depth - 1), this.#tree(depth - 1)];
-    return { type, parts: type === 'all' ? parts.map((part) => this.#withOwnEvents(part)) : parts };
-  }
-
-  /** A wait that `Promise.all` leaves open looks like one that has lost a `Promise.race`. A second of its type would hold the run. */
-  #withOwnEvents(tree: Tree): Tree {
-    if ('parts' in tree) return { ...tree, parts: tree.parts.map((part) => this.#withOwnEvents(part)) };
-    return tree.type === 'wait' ? { ...tree, name: `event${this.number()}-` } : tree;
+    return { type, parts: [this.#tree(depth - 1), this.#tree(depth - 1)] };
   }
 
   #leaf(type: Leaf['type']): Leaf {

@@ -526,6 +526,35 @@ for (const [rules, settings] of Object.entries({ 'with a version': {}, 'without 
   });
 }
 
+t('helpers in Promise.all that wait for the same type after their own steps each take one event', async () => {
+  await open(({ sleep, waitFor }) =>
+    Promise.all(
+      [2, 1, 3].map(async (hours) => {
+        await sleep(`notice ${hours}`, hours * HOUR);
+        return (await waitFor('approved')).data;
+      }),
+    ),
+  );
+  await send('start');
+  await topology.advance(3 * HOUR);
+  assert.is(await status(), 'running');
+  await send('approved', 'first');
+  await restart();
+  for (const data of ['second', 'third']) await send('approved', data);
+  assert.equal(await ask(), ['second', 'first', 'third']);
+});
+
+t('a wait that may have lost a Promise.race inside a helper gets a warning', async () => {
+  await open(async ({ sleep, waitFor }) => {
+    const approval = async () => await waitFor('approved');
+    while (!(await Promise.race([approval(), sleep('pause', HOUR)])));
+  });
+  await send('start');
+  assert.not.match(log(), 'Promise.race');
+  await topology.advance(HOUR);
+  assert.match(log(), /waitFor "approved" gets an event only after an earlier wait.*lost a Promise.race.*use race/);
+});
+
 t('a hold ends when its branch loses a race', async () => {
   await open(
     async ({ race, step, sleep }) =>
