@@ -134,6 +134,7 @@ export class KeyStates {
         queueMicrotask(() => tell(key));
       },
       onLoaded: sendAll,
+      onHalted: (cause) => this.#fail(cause),
     });
     if (!isOtherStore) return;
     this.#stopFollowing();
@@ -145,10 +146,10 @@ export class KeyStates {
     return await this.query((records) => this.#stateIn(records, key));
   }
 
-  /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed. */
+  /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed, and fails if it halts. */
   stateOf$(key: string): Observable<unknown> {
     return new Observable((subscriber) => {
-      if (this.#ending.signal.aborted) return subscriber.complete();
+      if (this.#endIfOver(subscriber)) return;
       let last: string | undefined | null = null;
       const watcher: Watcher = {
         next: (text) => {
@@ -183,7 +184,7 @@ export class KeyStates {
 
   #observe<Item>(byKey: Map<string, Set<Observer<Item>>>, key: string): Observable<Item> {
     return new Observable((subscriber) => {
-      if (this.#ending.signal.aborted) return subscriber.complete();
+      if (this.#endIfOver(subscriber)) return;
       const observers = byKey.get(key) ?? new Set();
       byKey.set(key, observers.add(subscriber));
       this.#follow();
@@ -202,7 +203,7 @@ export class KeyStates {
   /** @internal Emits what `compare` finds for each key of each later commit. It ends like `stateOf$`. */
   commits$(compare: Comparison): Observable<unknown> {
     return new Observable((observer) => {
-      if (this.#ending.signal.aborted) return observer.complete();
+      if (this.#endIfOver(observer)) return;
       const comparer = { compare, observer, changing: new Set<string>() };
       const add = (): void => {
         if (observer.closed) return;
@@ -392,13 +393,25 @@ export class KeyStates {
     topic
       .follow(signal, () => mirror.catchUp())
       .catch((error: unknown) => {
-        if (!signal.aborted) for (const watcher of this.#allWatchers()) watcher.error(error);
+        if (!signal.aborted) this.#fail(error);
       });
   }
 
   #stopFollowing(): void {
     this.#following?.abort();
     this.#following = null;
+  }
+
+  /** Ends a new observer at once if no change can follow. @returns whether it has */
+  #endIfOver(observer: Omit<Watcher, 'next'>): boolean {
+    const { halted } = this.#store.mirror;
+    if (this.isClosed) observer.complete();
+    else if (halted !== null) observer.error(halted);
+    return this.isClosed || halted !== null;
+  }
+
+  #fail(error: unknown): void {
+    for (const watcher of this.#allWatchers()) watcher.error(error);
   }
 
   #allWatchers(): readonly Omit<Watcher, 'next'>[] {

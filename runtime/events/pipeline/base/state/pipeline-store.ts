@@ -83,6 +83,9 @@ export class PipelineStore {
         onLoaded() {
           for (const listener of listeners) listener.onLoaded?.();
         },
+        onHalted(cause) {
+          for (const listener of listeners) listener.onHalted?.(cause);
+        },
       },
     );
   }

@@ -89,6 +89,8 @@ export interface MirrorListener {
   onDue: KeyStore['onDue'];
   /** The store has been opened or rebuilt, and is ready. */
   onLoaded(): void;
+  /** The pipeline has halted, so no more records follow. */
+  onHalted?(cause: Error): void;
 }
 
 class OutdatedStore extends Error {}
@@ -102,6 +104,8 @@ export class StateMirror {
   /** Null unless the store is being loaded. */
   loading: { readonly sinceMs: number; readonly reason: string | null; share: number } | null = null;
   isOnDisk = false;
+  /** Set if it was closed because its pipeline has halted. */
+  halted: Error | null = null;
   readonly clockGap = new ClockGap();
   readonly #options: MirrorOptions;
   readonly #listener: MirrorListener;
@@ -179,6 +183,7 @@ export class StateMirror {
   /** Runs a step within this call if the store is ready, or else once it is, and again if it is interrupted. @throws Error once it is closed */
   async whenReady<Result>(step: () => Result): Promise<Result> {
     for (;;) {
+      if (this.halted !== null) throw this.halted;
       const done = this.attempt(() => ({ result: step() }));
       if (done !== undefined) return done.result;
       await this.catchUp();
@@ -269,13 +274,15 @@ export class StateMirror {
   }
 
   /** Saves the store, so that the next start reads nothing. Never rejects. Idempotent. */
-  close(): Promise<void> {
-    this.#closed ??= this.#close().then(() => this.#onClosed());
+  close(halted: Error | null = null): Promise<void> {
+    this.#closed ??= this.#close(halted).then(() => this.#onClosed());
     return this.#closed;
   }
 
-  async #close(): Promise<void> {
-    this.#closing.abort(new Error(`pipeline ${this.#options.pipeline} was closed`));
+  async #close(halted: Error | null): Promise<void> {
+    this.halted = halted;
+    this.#closing.abort(halted ?? new Error(`pipeline ${this.#options.pipeline} was closed`));
+    if (halted !== null) this.#listener.onHalted?.(halted);
     this.#stopTimer?.();
     this.#stopRefresh();
     await this.#queue.settled();

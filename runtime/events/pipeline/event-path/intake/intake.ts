@@ -444,7 +444,7 @@ export class Intake {
     for (const stop of this.#stops.splice(0)) stop();
     this.#onRoom?.();
     this.#options.moves?.writer.close();
-    await Promise.all([this.subscription.close(), this.store.mirror.close()]);
+    await Promise.all([this.subscription.close(), this.store.mirror.close(this.halted)]);
   }
 
   #start(): void {

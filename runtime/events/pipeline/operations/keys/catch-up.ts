@@ -27,6 +27,8 @@ export async function catchUp(
     ? Object.fromEntries(await propagator.writtenEnds())
     : await ownOffsets(running, pipeline, 'end');
   for (let looks = 1; ; looks += 1) {
+    const { halted } = intakeOf(running, pipeline);
+    if (halted !== null) throw halted;
     const settled = [await ownOffsets(running, pipeline, 'unsettled'), ...((await others?.()) ?? [])];
     const isRead = Object.entries(ends).every(([partition, end]) =>
       settled.some((one) => (one[partition] ?? 0) >= end),

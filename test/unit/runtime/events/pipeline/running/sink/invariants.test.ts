@@ -1,6 +1,7 @@
 /** What a pipeline does when one of its invariants is broken (E402). Each test plants a bug in one method of the product. */
 
 import { spawnSync } from 'node:child_process';
+import type { Observable } from 'rxjs';
 import { OffsetTracker } from '../../../../../../../core/events/groups/offset-tracker.ts';
 import { KeyQueue } from '../../../../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../../../../../core/events/scheduling/pending-event.ts';
@@ -66,6 +67,8 @@ function assertHalted(rig: PathRig<number>, claim: string): void {
   assert.is(rig.lines.filter((line) => line.includes('is halted') && line.includes(claim)).length, 1);
   assert.match(takeViolations().join(), claim);
 }
+
+const failureOf = (changes$: Observable<unknown>) => changes$.forEach(() => {}).catch(String);
 
 const { finish } = Scheduler.prototype;
 const { apply } = KeyStore.prototype;
@@ -134,6 +137,21 @@ t('a halted pipeline stays halted through a resume and a reload, and no call pre
   await assert.rejects(rig.during(rig.pipelines.erase(['k'])));
   assert.is(await rig.during(rig.pipelines.drain('p')), false);
   assert.is(await rig.during(rig.pipelines.stop()), false);
+});
+
+t('reads of a halted pipeline give the cause, also those that were waiting', async () => {
+  const { rig } = await counting();
+  const { keys } = rig.pipelines;
+  const states = keys.statesOf('p');
+  const follow = () => [states.stateOf$('k'), states.touches$('k'), states.commits$(() => () => [])].map(failureOf);
+  const waiting = follow();
+  plant(Scheduler.prototype, { end() {} });
+  await rig.publish(['second:k']);
+  await rig.clock.advance(1000);
+  assertHalted(rig, 'E1');
+  const reads = [states.stateOf('k'), keys.countStates('p', { by: 'status' }), keys.catchUp('p', {})];
+  for (const failure of await Promise.all([...waiting, ...follow(), ...reads.map((read) => read.catch(String))]))
+    assert.match(String(failure), /pipeline p is halted.*E1/);
 });
 
 t('an erase whose commit is refused and tried again is no violation', async () => {
