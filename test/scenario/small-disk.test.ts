@@ -119,6 +119,24 @@ t('a full disk refuses new events, but lets the app start, finish its backlog an
   await eventually(() => statusOf(runtime, 'feed')?.generated === 5);
 });
 
+t('an erase that finds no space at all says what to do, and can be repeated', async () => {
+  const runtime = await begin({ pipelines: [COUNTER] });
+  await runtime.publish('counts', numbered(0, 2, 1));
+  await eventually(async () => (await runtime.stateOf('counter', 'k0')) === 2);
+  const { openSync } = fs;
+  const openOnFullDisk: typeof openSync = (path, ...rest) => {
+    if (!String(path).includes('@erasing')) return openSync(path, ...rest);
+    throw Object.assign(new Error('ENOSPC: no space left on device, open'), { code: 'ENOSPC' });
+  };
+  Object.assign(fs, { openSync: openOnFullDisk });
+  const failure = await runtime.erase('k0').catch((error) => error);
+  Object.assign(fs, { openSync });
+  assert.match(failure.message, /erase is not finished, because the disk is full.*free some space, and repeat/);
+  assert.equal([failure.code, failure.cause.code], ['ENOSPC', 'ENOSPC']);
+  await runtime.erase('k0');
+  assert.is(await runtime.stateOf('counter', 'k0'), undefined);
+});
+
 t('accepted work waits before it uses up the reserve, says why, can be erased, and resumes by itself', async () => {
   const ran: unknown[] = [];
   const handler = defineWorkflow({

@@ -5,6 +5,7 @@ import type { EraseOptions, EraseResult, KeysToErase } from '../../../../../core
 import { inFlowOrder } from '../../../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../../../core/events/plan/plan.ts';
 import { TIMER_EVENT } from '../../../../../core/events/state/key-record.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { inEmptyContext } from '../../../../kit/empty-context.ts';
 import { raceAbort } from '../../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../../kit/shared-abort.ts';
@@ -26,6 +27,8 @@ import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
 import type { EraseRole, LocalTopics } from './erase.ts';
 
 const HOLD_POLL_MS = 20;
+/** From the system, and from a partition's owner. */
+const FULL_DISK_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'DISK_FULL']);
 /** A start counts up to this many dead letters of a pipeline. Each later pass over them corrects the count. */
 const COUNTED_MAX = 100_000;
 
@@ -173,8 +176,8 @@ export class Maintenance {
       await this.#recalling;
       lock.checkNotHeld();
       const unfinished = local.readIntent();
-      if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run();
-      return await erasure.run();
+      if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
+      return await erasure.run().catch(explainFullDisk);
     });
   }
 
@@ -254,4 +257,12 @@ export class Maintenance {
 async function hasEvents({ canPrepare, propagator }: Topic): Promise<boolean> {
   if (!canPrepare || !propagator.hasWrittenEnds) return false;
   return [...(await propagator.writtenEnds()).values()].some((end) => end > 0);
+}
+
+/** Throws the error of an erase, with advice if the disk is full. */
+function explainFullDisk(error: unknown): never {
+  const { code } = propertiesOf(error);
+  if (!FULL_DISK_CODES.has(code)) throw error;
+  const what = 'the erase is not finished, because the disk is full, and it needs room to rewrite files';
+  throw Object.assign(new Error(`${what}: free some space, and repeat the erase`, { cause: error }), { code });
 }
