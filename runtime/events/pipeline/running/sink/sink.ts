@@ -42,7 +42,6 @@ import type { Outcome, StepName } from '../../base/handler/outcome.ts';
 import { StartGate, type StartGateOptions } from '../../base/memory/start-gate.ts';
 import type { SinkCounts, SinkStatus } from '../../base/pipeline-status.ts';
 import type { Topics } from '../../base/topics/topics.ts';
-import type { Commit } from '../../event-path/commit/commit.ts';
 import { Committer, type Replies } from '../../event-path/commit/committer.ts';
 import { keyRecords } from '../../event-path/commit/key-records.ts';
 import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
@@ -70,6 +69,7 @@ import type { BlockWatch } from './block-watch.ts';
 import { DiskHold } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import { LingeringEvents } from './lingering-events.ts';
+import { ResumeHold } from './resume-hold.ts';
 import { WorkMeter } from './work-meter.ts';
 
 /** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
@@ -109,6 +109,16 @@ interface SinkOptions extends StartGateOptions {
   readonly blocks: BlockWatch | null;
   readonly hooks: HookTable;
   readonly seams: Seams;
+}
+
+/** What most parts of a sink need. */
+interface PartOptions extends SinkOptions {
+  readonly bars: TaskBars;
+  readonly gate: StartGate;
+  readonly commits: Pick<Committer, 'add' | 'release'>;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
+  readonly onChange: () => void;
 }
 
 /** What the steps of one `onChange` tell later steps. */
@@ -166,83 +176,93 @@ export class Sink implements IntakeReader {
   #waiting: (() => void)[] = [];
 
   constructor(options: SinkOptions) {
-    const { pipeline, intake, handler, hasState, runner, seams } = options;
+    const { pipeline, intake, handler, view, runner, seams } = options;
     const { scheduler, store } = intake;
     const { signal } = this.#closing;
     const onChange = (): void => this.onChange();
+    const isPaused = (): boolean => this.isPaused;
+    const isRunning = (): boolean => this.isRunning;
     this.intake = intake;
     this.#options = options;
     this.#scheduler = scheduler;
+
     const user = { pipeline, start: onChange, signal };
+    const stopsTasks = runner.tasks && view?.stopsTasks?.bind(view);
     this.#limiterOf = (name = handler.limiter) => (name === undefined ? null : options.limiters.memberOf(name, user));
-    const duplicates = new Duplicates((name) => store.noteOf(name), options.replies.dedupeMs);
-    this.#duplicates = duplicates;
-    const gate = new StartGate({ ...options, signal });
-    this.#gate = gate;
+    this.#duplicates = new Duplicates((name) => store.noteOf(name), options.replies.dedupeMs);
+    this.#gate = new StartGate({ ...options, signal });
     this.#entries = new KeyEntries(store, signal);
-    if (runner.main !== undefined) this.#entries.serve(runner.main, options.view);
-    this.bars = new TaskBars({
-      intake,
-      stopsTasks: runner.tasks && options.view?.stopsTasks?.bind(options.view),
-      seams,
-      signal,
-      onChange,
-    });
-    const common = {
-      ...options,
-      bars: this.bars,
-      gate,
-      commits: {
-        add: (commit: Commit) => this.#committer.add(commit),
-        release: (commit: Commit) => this.#committer.release(commit),
-      },
-      signal,
-      onChange,
-    };
-    const { tasks: sent, main } = runner;
-    if (sent) sent.isLatest = (key, record) => store.mirror.attempt(() => store.keys.latest(key)) === record;
-    this.tasks =
-      sent && main ? new Tasks({ ...common, retry: handler.retry, sent, main, limiterOf: this.#limiterOf }) : null;
-    main?.serve(TASK_STAGE, ({ key, name }) => store.mirror.whenReady(() => this.stageOf(key, name)));
-    const isPaused = (): boolean => this.isPaused;
+    this.bars = new TaskBars({ intake, stopsTasks, seams, signal, onChange });
+
+    const common = this.#partOptions(onChange);
+    this.tasks = this.#newTasks(common);
     this.replies = new StoredReplies({ ...common, isPaused });
     this.requests = this.tasks && new TaskRequests({ ...common, isPaused, tasks: this.tasks, replies: this.replies });
-    const address = (commit: Commit): void => this.requests?.address(commit);
-    const parts = [
-      ...(this.tasks === null ? [] : [options.limiters.taskCheck, WITHDRAWALS]),
-      problemLabels(pipeline, store, options.hooks.problem),
-      keyRecords(store),
-      ...(this.tasks?.parts ?? []),
-      ...(hasState ? [this.#entries] : []),
-      duplicates,
-      this.replies,
-      options.timeline,
-    ];
     this.#disk = new DiskHold({ ...common, tasks: this.tasks });
-    this.#committer = new Committer({
-      ...common,
-      room: this.#disk.room,
-      parts,
-      address,
-      holds: (commit) => this.tasks?.eager.holds(commit) === true,
-      listener: () => this.#executor,
-    });
-    const isRunning = (): boolean => this.isRunning;
+    this.#committer = this.#newCommitter(common);
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
     this.erasedUnread = new ErasedUnread({ intake, commits: this.#committer, seams, isRunning, onChange });
     this.lingering = new LingeringEvents(common);
     this.#executor = this.#newExecutor(onChange);
-    this.#monitor = new FlowMonitor({
-      flow: this,
-      runner,
-      scheduler,
-      limits: () => this.#options.handler.limits,
-      seams,
-      signal,
-      onChange,
-    });
+
+    const limits = () => this.#options.handler.limits;
+    this.#monitor = new FlowMonitor({ flow: this, runner, scheduler, limits, seams, signal, onChange });
     this.work = new WorkMeter({ sink: this, runner, clock: seams.clock });
     this.#steps = this.#listSteps().filter((step) => step !== null);
+    this.#serveHandler();
+  }
+
+  #partOptions(onChange: () => void): PartOptions {
+    return {
+      ...this.#options,
+      bars: this.bars,
+      gate: this.#gate,
+      // The committer is created after the parts that it asks for records.
+      commits: {
+        add: (commit) => this.#committer.add(commit),
+        release: (commit) => this.#committer.release(commit),
+      },
+      signal: this.#closing.signal,
+      onChange,
+    };
+  }
+
+  #newTasks(common: PartOptions): Tasks | null {
+    const { tasks: sent, main } = common.runner;
+    if (!sent || !main) return null;
+    return new Tasks({ ...common, retry: common.handler.retry, sent, main, limiterOf: this.#limiterOf });
+  }
+
+  #newCommitter(common: PartOptions): Committer {
+    const { pipeline, intake, hasState, limiters, hooks, timeline } = common;
+    const parts = [
+      ...(this.tasks === null ? [] : [limiters.taskCheck, WITHDRAWALS]),
+      problemLabels(pipeline, intake.store, hooks.problem),
+      keyRecords(intake.store),
+      ...(this.tasks?.parts ?? []),
+      ...(hasState ? [this.#entries] : []),
+      this.#duplicates,
+      this.replies,
+      timeline,
+    ];
+    return new Committer({
+      ...common,
+      room: this.#disk.room,
+      parts,
+      address: (commit) => this.requests?.address(commit),
+      holds: (commit) => this.tasks?.eager.holds(commit) === true,
+      listener: () => this.#executor,
+    });
+  }
+
+  /** Responds to what the handler's calls ask, and takes their outcomes. */
+  #serveHandler(): void {
+    const { runner, view } = this.#options;
+    const { tasks: sent, main } = runner;
+    const { mirror, keys } = this.intake.store;
+    if (main !== undefined) this.#entries.serve(main, view);
+    main?.serve(TASK_STAGE, ({ key, name }) => mirror.whenReady(() => this.stageOf(key, name)));
+    if (sent) sent.isLatest = (key, record) => mirror.attempt(() => keys.latest(key)) === record;
     runner.listen((outcomes) => this.#onOutcomes(outcomes));
   }
 
@@ -788,6 +808,7 @@ export class Sink implements IntakeReader {
       { step: () => this.#gate.step(), waitMs: (now) => this.#gate.nextMs - now.elapsedMs },
       { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
       intake.guard,
+      tasks && this.#newResumeHold(tasks),
       tasks,
       // Clean up, and make room.
       { step: () => this.#followLoads() },
@@ -798,6 +819,21 @@ export class Sink implements IntakeReader {
       { step: (_, pass) => this.#commit(pass), waitMs: (_, pass) => pass.indexMs || null },
       { step: () => intake.pullIfRoom() },
     ];
+  }
+
+  /** Without priorities, the task of a new event would start last anyway. */
+  #newResumeHold(tasks: Tasks): ResumeHold | null {
+    if (!this.#options.handler.priorities) return null;
+    const isCaughtUp = async (): Promise<boolean> => {
+      if (this.inFlight > 0) return false;
+      const lag = (await this.lag()) ?? 0;
+      return lag <= this.#scheduler.creditsAside && this.inFlight === 0;
+    };
+    return new ResumeHold({
+      isPaused: () => this.isPaused || tasks.isPaused,
+      isCaughtUp,
+      onChange: () => this.onChange(),
+    });
   }
 
   #takeDueTasks(now: Instant): void {
