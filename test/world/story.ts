@@ -12,6 +12,8 @@ import { SITES, STEP_KINDS } from './tables.ts';
 const STEPS = { min: 20, max: 120, maxOnKafka: 60 };
 /** The usual waits of the app's timers, delays and schedule. What follows such a lull meets the work that comes due. */
 const LULLS_MS = [3000, 8000, 12_000, 15_000, 20_000, 20_000];
+/** How often long work begins just before a step. */
+const AMID_WORK = { work: 0, operation: 0.1, fault: 0.5 };
 
 export function kindOf(name: string): StepKind {
   const kind = STEP_KINDS[name];
@@ -53,19 +55,26 @@ function pickSteps(chance: Prng, mix: Mix): Step[] {
     const downMs = last?.kind === 'downtime' ? Number(last.args.downMs) : 0;
     steps.push({ kind, afterMs: downMs + gapMs, args: kindOf(kind).pick(chance, mix) });
   };
+  // Most work is soon over, and a fault or an operation finds little in an idle app.
+  const addAmidWork = (kind: string, gapMs: number): void => {
+    const isAmidWork = chance.chance(AMID_WORK[kindOf(kind).type]);
+    if (isAmidWork) add('long-work', gapMs);
+    add(kind, isAmidWork ? chance.between(50, 1000) : gapMs);
+  };
   const anyOf = (type: StepKind['type']): string => {
     const kinds = mix.kinds.filter((name) => kindOf(name).type === type);
     return pickByWeight(chance, kinds, (name) => kindOf(name).weight);
   };
   while (steps.length < count) {
     const type = pickByWeight(chance, ['work', 'operation', 'fault'] as const, (one) => shares[one]);
-    add(anyOf(type), chance.pick([0, chance.below(10), chance.below(100), chance.below(longGapMs)]));
+    const gapMs = chance.pick([0, chance.below(10), chance.below(100), chance.below(longGapMs)]);
+    addAmidWork(anyOf(type), gapMs);
     // An operation is soon over, and a fault would rarely meet it by chance.
     if (type === 'operation' && chance.chance(2 * shares.fault)) add(anyOf('fault'), chance.skewed(0, 100));
     if (!chance.chance(breaks / count)) continue;
     const lullMs = chance.pick(LULLS_MS) + chance.between(-20, 40);
-    if (shares.fault > 0 && chance.chance(0.5)) add('downtime', chance.pick([5, 50, 500]));
-    else add(anyOf(shares.fault > 0 && chance.chance(0.7) ? 'fault' : 'operation'), lullMs);
+    if (shares.fault > 0 && chance.chance(0.5)) addAmidWork('downtime', chance.pick([5, 50, 500]));
+    else addAmidWork(anyOf(shares.fault > 0 && chance.chance(0.7) ? 'fault' : 'operation'), lullMs);
   }
   return steps;
 }

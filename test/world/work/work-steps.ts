@@ -1,8 +1,9 @@
 /** The kinds of work, and reads. A seed's mix turns each row on or off. */
 
-import { Prng } from '../../simulation/prng.ts';
+import type { Prng } from '../../simulation/prng.ts';
+import { pipelinesOf } from '../app/program.ts';
 import { type Chunk, type Line, type Mishap, ORDER_PARTS, type Order, type Posting } from '../auditor/history.ts';
-import type { Mix, StepKinds } from '../contracts.ts';
+import type { StepKinds } from '../contracts.ts';
 import { cancelRun, drop, inPause } from './commands.ts';
 import { consume } from './consumer.ts';
 import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './picks.ts';
@@ -11,23 +12,19 @@ import type { Recorder } from './recorder.ts';
 
 const MISHAPS: readonly Mishap[] = ['throws', 'throws', 'unavailable', 'later', 'hangs', 'broken', 'broken', 'fatal'];
 const WAITS_MS = [0, 0, 0, 0, 5, 5, 40, 40, 400, 400, 3000, 12_000];
-const SLOW_MS = 12_000;
+const INSTANT = { waitMs: 0, mishap: 'none' } as const;
+const SLOW = { waitMs: 12_000, mishap: 'none' } as const;
+const BACKING_OFF = { waitMs: 0, mishap: 'much-later' } as const;
+const NEW_JOB = { pipeline: 'mail', hasOwnKey: true, delayMs: 0, ifOpen: 'update', awaitsResult: false } as const;
 const RESULT_MS = 45_000;
 const PAGE_ASKS_AFTER_MS = 100;
 
-/** In some seeds, the outside service is often slow, or often asks for a long wait. Faults then always find work that is half done. */
-function pickWork(chance: Prng, { settings }: Mix): { waitMs: number; mishap: Mishap } {
-  const service = new Prng(~settings);
-  const [slowShare, busyShare] = [service.pick([0, 0.35]), service.pick([0.02, 0.25])];
-  const mishap = chance.chance(0.3) ? chance.pick(MISHAPS) : 'none';
-  return {
-    waitMs: chance.chance(slowShare) ? SLOW_MS : chance.pick(WAITS_MS),
-    mishap: chance.chance(busyShare) ? 'much-later' : mishap,
-  };
+function pickWork(chance: Prng): { waitMs: number; mishap: Mishap } {
+  return { waitMs: chance.pick(WAITS_MS), mishap: chance.chance(0.3) ? chance.pick(MISHAPS) : 'none' };
 }
 
-function pickPosting(chance: Prng, mix: Mix) {
-  return { pipeline: 'ledger', key: chance.pick(KEYS), ...pickWork(chance, mix) };
+function pickPosting(chance: Prng) {
+  return { pipeline: 'ledger', key: chance.pick(KEYS), ...pickWork(chance) };
 }
 
 type Posted = Omit<Posting, 'id'> & { readonly key: string; readonly priority?: number };
@@ -48,9 +45,9 @@ function publish({ key, priority, waitMs, mishap, delayMs, timer, task }: Posted
   });
 }
 
-function pickOrder(chance: Prng, mix: Mix, child: Order['child']) {
+function pickOrder(chance: Prng, child: Order['child']) {
   return {
-    ...pickWork(chance, mix),
+    ...pickWork(chance),
     pipeline: 'order',
     owner: chance.pick(KEYS),
     at: chance.pick(ORDER_PARTS),
@@ -77,9 +74,9 @@ async function startOrder(args: ReturnType<typeof pickOrder>, recorder: Recorder
   );
 }
 
-function pickJob(chance: Prng, mix: Mix) {
+function pickJob(chance: Prng) {
   return {
-    ...pickWork(chance, mix),
+    ...pickWork(chance),
     pipeline: chance.pick(['mail', 'mail', 'report']),
     owner: chance.pick(KEYS),
     hasOwnKey: chance.chance(0.4),
@@ -89,10 +86,14 @@ function pickJob(chance: Prng, mix: Mix) {
   };
 }
 
+function keyOf({ owner, hasOwnKey }: ReturnType<typeof pickJob>, id: string): string {
+  return hasOwnKey ? `${owner}/job-${id.replaceAll('=', '')}.` : owner;
+}
+
 async function startJob(args: ReturnType<typeof pickJob>, recorder: Recorder, via: number): Promise<void> {
-  const { pipeline, owner, hasOwnKey, waitMs, mishap, delayMs, ifOpen, awaitsResult } = args;
+  const { pipeline, waitMs, mishap, delayMs, ifOpen, awaitsResult } = args;
   const work = { id: recorder.newId(), waitMs, mishap };
-  const key = hasOwnKey ? `${owner}/job-${work.id.replaceAll('=', '')}.` : owner;
+  const key = keyOf(args, work.id);
   await recorder.call(via, { name: 'start', pipeline, key, given: { ...work, delayMs, ifOpen } }, (shop) =>
     shop.runs(pipeline).start(work, { key, ifOpen, delayMs: delayMs || undefined }),
   );
@@ -124,13 +125,13 @@ export const WORK_STEPS: StepKinds = {
   delay: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance, mix) => ({ ...pickPosting(chance, mix), delayMs: chance.pick([300, 3000, 20_000, 40_000]) }),
+    pick: (chance) => ({ ...pickPosting(chance), delayMs: chance.pick([300, 3000, 20_000, 40_000]) }),
     play: publish,
   }),
 
   request: callStep({
     type: 'work',
-    pick: (chance, mix) => ({ ...pickPosting(chance, mix), isRepeated: chance.chance(0.5) }),
+    pick: (chance) => ({ ...pickPosting(chance), isRepeated: chance.chance(0.5) }),
     async play({ key, waitMs, mishap, isRepeated }, recorder, via) {
       const given = { id: recorder.newId(), waitMs, mishap };
       const event = { type: 'posted', id: given.id, partitionkey: key, data: given };
@@ -144,14 +145,14 @@ export const WORK_STEPS: StepKinds = {
   timer: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance, mix) => ({
-      ...pickPosting(chance, mix),
+    pick: (chance) => ({
+      ...pickPosting(chance),
       timer: { name: chance.pick(['a', 'b']), afterMs: chance.pick([null, 0, 300, 1000, 3000, 3000, 8000, 20_000]) },
       isSetAtStart: chance.chance(0.6),
     }),
     play({ isSetAtStart, ...posting }, recorder, via) {
       // As a server that sets its reminders again when it boots.
-      if (isSetAtStart) recorder.atNextStart(() => publish({ ...posting, waitMs: 0, mishap: 'none' }, recorder, via));
+      if (isSetAtStart) recorder.atNextStart(() => publish({ ...posting, ...INSTANT }, recorder, via));
       return publish(posting, recorder, via);
     },
   }),
@@ -159,12 +160,12 @@ export const WORK_STEPS: StepKinds = {
   task: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance, mix) => ({
-      ...pickPosting(chance, mix),
+    pick: (chance) => ({
+      ...pickPosting(chance),
       waitMs: 0,
       task: {
         name: chance.pick(['a', 'b']),
-        work: chance.chance(0.8) ? pickWork(chance, mix) : null,
+        work: chance.chance(0.8) ? pickWork(chance) : null,
         eager: chance.chance(0.5),
       },
     }),
@@ -196,32 +197,53 @@ export const WORK_STEPS: StepKinds = {
 
   job: callStep({ type: 'work', weight: 3, pick: pickJob, play: startJob }),
 
-  /** Callers start jobs in a short pause. Some of those are cancelled before the worker has seen them. */
+  /** Callers start their keys again in a short pause. Some of those starts are cancelled before the worker has seen them. */
   backlog: callStep({
     type: 'work',
     weight: 0.5,
-    pick: (chance, mix) => ({
+    pick: (chance) => ({
       pipeline: 'mail',
       forMs: chance.pick([20, 300, 300, 2000]),
       jobs: Array.from({ length: chance.between(1, 3) }, () => ({
-        ...pickJob(chance, mix),
-        ...(chance.chance(0.7) && { waitMs: 0, mishap: 'none' as const, delayMs: 0 }),
-        cancelBy: chance.pick([null, null, 'handle', 'runtime', 'runtime'] as const),
+        ...pickJob(chance),
+        cancelBy: chance.pick([null, 'handle', 'runtime'] as const),
       })),
     }),
     async play({ pipeline, forMs, jobs }, recorder, via) {
+      const callers = jobs.map((job) => ({ ...job, pipeline, owner: keyOf(job, recorder.newId()), hasOwnKey: false }));
+      for (const caller of callers)
+        await startJob({ ...caller, ...INSTANT, delayMs: 0, awaitsResult: false }, recorder, via);
+      await recorder.world.clock.sleep(forMs);
       const waiting: Promise<void>[] = [];
       await inPause(recorder, via, { pipeline, only: undefined }, async () => {
-        waiting.push(
-          ...jobs.map((job) => startJob({ ...job, pipeline, hasOwnKey: false, awaitsResult: true }, recorder, via)),
-        );
+        waiting.push(...callers.map((caller) => startJob({ ...caller, awaitsResult: true }, recorder, via)));
         await recorder.world.clock.sleep(forMs);
-        for (const { owner, cancelBy } of jobs) {
+        for (const { owner, cancelBy } of callers) {
           if (cancelBy === 'handle') await cancelRun(recorder, via + 1, pipeline, owner, true);
           if (cancelBy === 'runtime') await drop(recorder, via + 1, pipeline, owner);
         }
       });
       await Promise.all(waiting);
+    },
+  }),
+
+  /** Jobs, tasks and events that run or back off for a long time. A story often has this step before a fault (story.ts). */
+  'long-work': callStep({
+    type: 'work',
+    weight: 0.3,
+    pick(chance, mix) {
+      const has = (pipeline: string) => pipelinesOf(mix).includes(pipeline);
+      const some = (isPossible: boolean) =>
+        [BACKING_OFF, SLOW]
+          .filter(() => isPossible && chance.chance(0.6))
+          .map((work) => ({ key: chance.pick(KEYS), work }));
+      return { jobs: some(has('mail')), tasks: some(mix.kinds.includes('task')), events: some(has('ledger')) };
+    },
+    async play({ jobs, tasks, events }, recorder, via) {
+      for (const { key, work } of jobs) await startJob({ ...NEW_JOB, ...work, owner: key }, recorder, via);
+      for (const { key, work } of tasks)
+        await publish({ ...INSTANT, key, task: { name: work.mishap, work, eager: false } }, recorder, via);
+      for (const { key, work } of events) await publish({ ...work, key }, recorder, via);
     },
   }),
 
@@ -236,14 +258,14 @@ export const WORK_STEPS: StepKinds = {
   workflow: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance, mix) => pickOrder(chance, mix, null),
+    pick: (chance) => pickOrder(chance, null),
     play: startOrder,
   }),
 
   child: callStep({
     type: 'work',
     weight: 2,
-    pick: (chance, mix) => pickOrder(chance, mix, chance.pick(['shipping', 'label'] as const)),
+    pick: (chance) => pickOrder(chance, chance.pick(['shipping', 'label'] as const)),
     play: startOrder,
   }),
 
