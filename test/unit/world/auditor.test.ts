@@ -148,6 +148,13 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'an acknowledged event takes effect, or is a dead letter': {
+    'a seek that undoes a handled event'(s, isBroken) {
+      s.post('a');
+      s.work('a', 'handle');
+      if (isBroken) s.next(5000);
+      s.call('seek', { to: 'end' });
+      s.restWith('');
+    },
     'a loss beside a cancelled event'(s, isBroken) {
       s.post('ab');
       s.call('drop', { id: 'a' });
@@ -568,6 +575,18 @@ const CASES: Record<string, Record<string, Case>> = {
       s.lives.push({ began: 0, readyAt: 0, ended: isBroken ? Infinity : 0 });
       s.work('a', 'charge', { how: 'aborted' });
       s.work('a', 'charge', { process: 2 });
+    },
+  },
+  'a job or step that keeps failing is tried no more often than it may be': {
+    'a fifth attempt'(s, isBroken) {
+      s.start('a', { mishap: 'broken' });
+      s.work('a', 'run run run run', { how: 'threw' });
+      if (!isBroken) s.call('retry', {}, { pipeline: 'mail' });
+      s.work('a', 'run', { how: 'threw' });
+    },
+    'a retry of an error that allows none'(s, isBroken) {
+      s.start('a', { mishap: isBroken ? 'fatal' : 'broken' });
+      s.work('a', 'run run', { how: 'threw' });
     },
   },
 };

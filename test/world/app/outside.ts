@@ -1,11 +1,11 @@
 /** The services that the app's handlers call. They outlive every process, note each call, and wait and fail as the work asks. */
 
-import { type Attempt, CHUNKS, type Mishap, type Save, type Work } from '../auditor/history.ts';
+import { ATTEMPTS, type Attempt, CHUNKS, type Mishap, type Save, type Work } from '../auditor/history.ts';
 import type { Host } from '../contracts.ts';
 
 /** For each attempt. The longest `waitMs` is shorter, but outlasts a stop. */
 export const TIMEOUT_MS = 20_000;
-export const RETRY = { attempts: 4, delayMs: 600, maxDelayMs: 2000 };
+export const RETRY = { attempts: ATTEMPTS, delayMs: 600, maxDelayMs: 2000 };
 /** A disk that is nearly full still takes smaller commits. */
 const LARGE_CHUNK_LENGTH = 40_000;
 const LONG_WORK_MS = 3000;

@@ -218,6 +218,12 @@ export interface History {
   readonly parks: boolean;
 }
 
+/** How often failing work is tried. */
+export const ATTEMPTS = 4;
+
+/** A fault can still cost a commit this long after its end, because sessions and requests time out. */
+export const AFTERMATH_MS = 60_000;
+
 /** How many jobs of one tenant run at once in a process, in the pipeline `report`. */
 export const TENANT_SLOTS = 1;
 

@@ -4,6 +4,7 @@
  */
 
 import {
+  AFTERMATH_MS,
   acknowledged,
   between,
   type Call,
@@ -80,12 +81,26 @@ function maySkip(history: History, seek: Call<'seek'>, post: Call<'post'>): bool
   return !isDelayed || isUnsure || history.onKafkaSince < seek.ended;
 }
 
+/** Whether its handler had returned so long before the call, and so far from any fault, that the result was committed. */
+function isCommittedBefore({ attempts, troubles }: History, post: Call<'post'>, call: Span): boolean {
+  return attempts.some(
+    ({ part, id, how, began, ended, isDoubtful }) =>
+      part === 'handle' &&
+      id === post.given.id &&
+      how === 'returned' &&
+      !isDoubtful &&
+      ended + MOMENT_MS < call.began &&
+      !troubles.some((trouble) => overlap(trouble, { began: began - AFTERMATH_MS, ended: ended + MOMENT_MS })),
+  );
+}
+
 /** Whether an operator or retention may have removed the event before it was handled, or its effect afterwards. */
 function mayBeGone(history: History, post: Call<'post'>, read: Span): boolean {
   const drops = possible(history, 'drop', post).filter(({ given }) => (given.id ?? post.given.id) === post.given.id);
   const skips = possible(history, 'seek').filter((seek) => maySkip(history, seek, post));
   if (mayHaveExpired(history, post, read, false)) return true;
-  return mayBeErased(history, post, read) || [...drops, ...skips].some((call) => mayBeBetween(post, call, read));
+  const mayRemove = (call: Span): boolean => mayBeBetween(post, call, read) && !isCommittedBefore(history, post, call);
+  return mayBeErased(history, post, read) || [...drops, ...skips].some(mayRemove);
 }
 
 function ackedPostsOf(history: History, key: string): Call<'post'>[] {

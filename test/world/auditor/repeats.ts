@@ -1,9 +1,19 @@
 /** When the manual lets a job, a step or a task run again (docs/jobs.md, operations.md). Their effects are outside, so a repeat shows in no state. */
 
-import { type Attempt, type History, mayBeBetween, overlap, pieceOf, possible, type Rules, timeOf } from './history.ts';
+import {
+  AFTERMATH_MS,
+  ATTEMPTS,
+  type Attempt,
+  type History,
+  isLasting,
+  mayBeBetween,
+  overlap,
+  pieceOf,
+  possible,
+  type Rules,
+  timeOf,
+} from './history.ts';
 
-/** A fault can still cost a commit this long after its end, because sessions and requests time out. */
-const AFTERMATH_MS = 60_000;
 /** No work takes this long unless it hangs, and then its timeout aborts it. */
 const HANGING_MS = 15_000;
 /** These return their effects with their result, so a repeat does no harm. A consumer has its own rule. */
@@ -38,6 +48,21 @@ export const REPEAT_RULES: Rules = {
       const isRetried = possible(history, 'retry').some((retry) => mayBeBetween(last, retry, again));
       if (!hasStopped && !mayHaveMoved && !isRetried && last.ended - last.began < HANGING_MS)
         yield `${pieceOf(last)} ${timeOf(last)} was aborted in process ${last.process}, and began again ${timeOf(again)}`;
+    }
+  },
+
+  *'a job or step that keeps failing is tried no more often than it may be'(history) {
+    for (const { given } of possible(history, 'start').filter((start) => isLasting(start.given))) {
+      const allowed = given.mishap === 'fatal' ? 1 : ATTEMPTS;
+      const failures = history.attempts.filter(({ id, how }) => id === given.id && how === 'threw');
+      for (const first of failures.filter(({ isDoubtful }) => !isDoubtful)) {
+        const extra = failures.filter((one) => one.began >= first.began && pieceOf(one) === pieceOf(first))[allowed];
+        if (extra === undefined || isExplained(history, first, extra)) continue;
+        // A cancel continues a run that is held in an undo.
+        const calls = [...possible(history, 'retry'), ...possible(history, 'cancel')];
+        if (!calls.some((call) => mayBeBetween(first, call, extra)))
+          yield `${pieceOf(first)} failed ${allowed + 1} times, from ${first.began.toFixed(1)} ms`;
+      }
     }
   },
 };

@@ -194,8 +194,19 @@ async function readAll(recorder: Recorder): Promise<Omit<Survey, 'isRepaired' | 
     id: String(fieldsOf(fieldsOf(event).data).id ?? JSON.stringify(event)),
     cause: cause.message,
   }));
+  await readUnusedKey(recorder, pipelines, `nobody/${began}`);
   const written = (await writtenSoFar(recorder)) - writtenBefore;
   return { began, ended: recorder.stamp(), runs, ledger, mirror, letters, written };
+}
+
+/** A read that creates what it does not find writes only once for each key, so every try needs a new one. */
+async function readUnusedKey(recorder: Recorder, pipelines: readonly string[], key: string): Promise<void> {
+  for (const pipeline of pipelines) {
+    const reads = HANDLERS.includes(pipeline)
+      ? [(shop: Shop) => readLines(shop, pipeline, key)]
+      : [(shop: Shop) => getRun(shop, pipeline, key), (shop: Shop) => awaitEnding(shop, pipeline, key, 0)];
+    for (const read of reads) await ask<unknown>(recorder, 0, read);
+  }
 }
 
 /** The bytes of local topics, and the events of any. */
