@@ -1,12 +1,25 @@
-/** The first seeds of the simulated world. more-seeds.test.ts continues them. */
+/** Two cheap seeds of the simulated world. more-seeds.test.ts plays any kind. */
 
 import { suite } from '../support/suite.ts';
+import type { Story } from './contracts.ts';
 import { expectToPass } from './seeds.ts';
+import { kindOf, storyOf } from './story.ts';
 
 const t = suite('world/few seeds', { timeoutMs: 300_000 });
 
-t('the app keeps its promises on the event log, and a seed replays alike', async () => {
-  await expectToPass('--site=log', '--count=2', '--twice');
-});
+/** A broker, a backlog and a continuous backup each multiply the cost of a seed. */
+const DEAR = ['move', 'backlog', 'continuous-backup'];
+
+function isCheapWithFault({ mix, steps }: Story): boolean {
+  const hasFault = steps.some(({ kind }) => kindOf(kind).type === 'fault');
+  return mix.site === 'log' && steps.length <= 35 && hasFault && !steps.some(({ kind }) => DEAR.includes(kind));
+}
+
+// A new kind of step shifts every story, so fixed seeds would not stay cheap.
+const [first, second] = Array.from({ length: 500 }, (_, at) => storyOf(at + 1)).filter(isCheapWithFault);
+
+t('the app keeps its promises on the event log', () => expectToPass(`--seed=${first?.seed}`));
+
+t('a seed replays alike', () => expectToPass(`--seed=${second?.seed}`, '--twice'));
 
 t.run();
