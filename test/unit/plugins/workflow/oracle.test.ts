@@ -26,7 +26,7 @@ import { Family, type Leaf, Oracle, type Program, type Tree, type Verdict } from
 const t = suite('plugins/workflow, against an oracle', { timeoutMs: 600_000 });
 const SEEDS = 14;
 /** These reach what the first seeds miss. If you change the dice, the test names what you have to find new ones for. */
-const RARE_SEEDS = [25, 35, 65];
+const RARE_SEEDS = [25, 35, 65, 280];
 const LEVELS = 3;
 const MOVES_MAX = 100;
 const ONCE = { attempts: 1 };
