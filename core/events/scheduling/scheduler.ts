@@ -114,6 +114,8 @@ export interface ParkedSelection {
 export type DroppedEvent = Pick<PendingEvent, 'delivery' | 'partition' | 'stored' | 'hasCredit'>;
 
 export class Scheduler {
+  /** How far the clock was set back, during downtime, since the event was stored. */
+  gapOf = (_stored: StoredEvent): number => 0;
   readonly index = new IndexPlan();
   readonly timers: Timers;
   /** Events that these cover are cancelled when they arrive. */
@@ -383,9 +385,11 @@ export class Scheduler {
       event.attempt = stored.as;
       const queue = this.#join(event, now);
       queue.lastStored = event;
-      if (stored.dueMs <= now.wallMs || event.status !== 'queued') continue;
+      const dueMs = stored.dueMs - this.gapOf(stored);
+      if (dueMs < stored.dueMs && stored.dueMs > now.wallMs) this.#storeAgain(event);
+      if (dueMs <= now.wallMs || event.status !== 'queued') continue;
       this.#counts.move(event, 'retry');
-      this.#due.add(stored.dueMs, event);
+      this.#due.add(dueMs, event);
     }
   }
 
@@ -840,11 +844,20 @@ export class Scheduler {
     const durations = this.#due.items.filter(({ status }) => status === 'retrying' || status === 'throttled');
     for (const event of durations) this.#due.add(event.dueMs + stepMs, event);
     if (stepMs > 0) return;
+    for (const event of durations) if (event.status === 'retrying') this.#storeAgain(event);
     this.timers.forgetMarks();
     // Their tasks have ended, whatever the clock says now.
     const outcomes = this.#due.items.filter(({ kind, status }) => kind === WORK_KINDS.outcome && status === 'armed');
     outcomes.sort((a, b) => a.dueMs - b.dueMs || a.order - b.order);
     for (const outcome of outcomes) if (outcome.dueMs > wallMs) this.#due.add(Math.floor(wallMs), outcome);
+  }
+
+  /** The index has its backoff by a clock that was set back since, and the next start would wait for that date. */
+  #storeAgain(event: PendingEvent): void {
+    if (event.stored === null) return;
+    // The index takes only a time that is later than the one that it has.
+    event.stored = { ...event.stored, dueMs: -1 };
+    this.index.want(queueOf(event));
   }
 
   #delay(event: PendingEvent, dueMs: number, { wallMs }: Instant): void {

@@ -266,7 +266,7 @@ export class StoreFeed {
    */
   prepare(partitionOf: (home: number) => number | null): () => void {
     const { store, seekOf, keptBelowOf, seeksBackOf, scheduler, seams } = this.#options;
-    const queued: { readonly partition: number; stored: StoredEvent }[] = [];
+    const queued: { readonly partition: number; readonly stored: StoredEvent }[] = [];
     const sweeps: (() => void)[] = [];
     for (const home of Object.keys(store.mirror.counts.partitions).map(Number)) {
       const partition = partitionOf(home);
@@ -281,11 +281,7 @@ export class StoreFeed {
     }
     return () => {
       for (const startSweep of sweeps) startSweep();
-      const gaps = new Map(this.#homes().map((home) => [home, store.mirror.clockGap.take('events', home)]));
-      for (const one of queued) {
-        const gapMs = gaps.get(one.stored.home);
-        if (gapMs) one.stored = { ...one.stored, dueMs: Math.max(0, one.stored.dueMs - gapMs) };
-      }
+      scheduler.gapOf = store.mirror.clockGap.ofEventsBelow(store.mirror.counts.nextId);
       scheduler.restore(
         queued.sort((a, b) => a.stored.id - b.stored.id),
         instantOf(seams.clock),
@@ -313,8 +309,9 @@ export class StoreFeed {
     this.#sweep.keep((home) => this.#options.partitionOf(home) !== null);
   }
 
-  /** Call it right after a delayed event was committed to the store. */
+  /** Call it right after an event was committed to the store. */
   onStored(event: PendingEvent, { as, home, id, text }: StoredEvent): void {
+    this.#options.store.mirror.clockGap.onStored({ home, id });
     if (as !== AS_DELAYED || text === null || event.status === 'done') return;
     if (!this.#options.scheduler.unload(event)) this.#takenIn(home).add(id);
   }

@@ -37,7 +37,7 @@ export class BackoffShift {
   /** Call it when partitions have been loaded. */
   followDowntime(homes: readonly number[]): void {
     for (const home of homes) {
-      const byMs = this.#intake.store.mirror.clockGap.take('tasks', home);
+      const byMs = this.#intake.store.mirror.clockGap.takeForTasks(home);
       if (byMs > 0) this.#sweeps.push({ home, byMs, afterMs: null, from: '' });
     }
   }

@@ -174,4 +174,39 @@ for (const kind of ['event', 'task'])
       },
     );
 
+for (const kind of ['event', 'event with a priority', 'task'])
+  for (const when of ['during downtime', 'while it runs'])
+    t(
+      `with the clock set back ${when}, the backoff of one ${kind} also keeps its length after another start`,
+      async () => {
+        const calls: string[] = [];
+        const work = (key: unknown) =>
+          calls.push(String(key)) && key === 'a' ? Promise.reject(new Error('no')) : undefined;
+        const rig = await PathRig.start({
+          settings: {
+            retry: { attempts: 5, delayMs: 60_000, maxDelayMs: 60_000, jitter: 0 },
+            priorities: kind === 'event with a priority',
+          },
+          declares: { tasks: true },
+          handler: () => ({
+            handle: ({ partitionkey }) =>
+              kind !== 'task' && partitionkey === 'a' ? work('a') : { tasks: { work: {} } },
+            runTask: ({ key }) => work(key),
+          }),
+        });
+        await rig.publish(['a']);
+        if (when === 'during downtime') await rig.close();
+        rig.clock.set(rig.clock.now() - HOUR_MS);
+        if (when === 'during downtime') await rig.restart();
+        // After a commit by the new clock, the next start sees no gap.
+        await rig.publish(['b']);
+        await rig.close();
+        await rig.restart();
+        await rig.clock.advance(55_000);
+        assert.equal(calls, ['a', 'b']);
+        await rig.clock.advance(6000);
+        assert.equal(calls, ['a', 'b', 'a']);
+      },
+    );
+
 t.run();
