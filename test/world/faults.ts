@@ -2,7 +2,7 @@
 
 import type { Prng } from '../simulation/prng.ts';
 import { type Mix, type Service, type StepKinds, stepKind, type World } from './contracts.ts';
-import type { Computer } from './machine/contracts.ts';
+import type { Computer, Disk } from './machine/contracts.ts';
 
 const MIB = 2 ** 20;
 /** How long a crash waits for its step on the disk. */
@@ -37,6 +37,15 @@ async function cutPower({ site, clock }: World, computer: Computer, downMs: numb
   computer.cutPower();
   const there = site.services.filter((one) => one.computer === computer);
   await Promise.all(there.map((one) => one.restart('kill', () => clock.sleep(downMs))));
+}
+
+type Fillers = Set<{ readonly leftBytes: number }>;
+/** The programs that fill each disk. When one ends, the others take its space. */
+const FILLERS = new WeakMap<Disk, Fillers>();
+
+function fill(disk: Disk, fillers: Fillers): void {
+  const leftBytes = Math.min(...[...fillers].map((one) => one.leftBytes));
+  disk.othersBytes = Math.max(0, disk.capacityBytes - disk.usedBytes - leftBytes);
 }
 
 /** Mostly with a right clock. One that is set back must end up behind the last write, so its downtime is short. */
@@ -113,10 +122,13 @@ export const FAULTS: StepKinds = {
     }),
     async play({ service, leftBytes, ms }, world) {
       const { disk } = serviceOf(world, service).computer;
-      const taken = Math.max(0, disk.freeBytes - leftBytes);
-      disk.othersBytes += taken;
+      const fillers = FILLERS.get(disk) ?? new Set();
+      const own = { leftBytes };
+      FILLERS.set(disk, fillers.add(own));
+      fill(disk, fillers);
       await world.clock.sleep(ms);
-      disk.othersBytes -= taken;
+      fillers.delete(own);
+      fill(disk, fillers);
     },
   }),
   /** As with a suspended machine, or a long collection of garbage. */

@@ -7,7 +7,7 @@ import type { Host } from '../contracts.ts';
 export const TIMEOUT_MS = 20_000;
 export const RETRY = { attempts: ATTEMPTS, delayMs: 600, maxDelayMs: 2000 };
 /** A disk that is nearly full still takes smaller commits. */
-const LARGE_CHUNK_LENGTH = 40_000;
+const LARGE_CHUNK_LENGTH = 34_000;
 const LONG_WORK_MS = 3000;
 
 /** The context of a task or a job. */
@@ -106,12 +106,12 @@ export class Outside {
     };
   }
 
-  /** Continues from the checkpoint. Only every second chunk has one, so that a retry also repeats chunks. */
+  /** Continues from the checkpoint. Long work has more of those, but never after its last chunk, so a retry repeats chunks. */
   async #writeChunks(host: Host, { id, waitMs }: Work, stream: Stream): Promise<void> {
     const isLarge = waitMs >= LONG_WORK_MS;
     for (let index = Number(stream.resumed ?? 0); index < CHUNKS; index += 1) {
       stream.write(String(index).padEnd(isLarge ? LARGE_CHUNK_LENGTH : 0));
-      if (index % 2 === 0) {
+      if (index < (isLarge ? CHUNKS - 1 : 1)) {
         const saved = stream.checkpoint(index + 1);
         await (isLarge ? this.#watch(saved, id, host, stream.signal) : saved);
       }

@@ -57,7 +57,7 @@ export type Line =
   | { readonly type: 'outcome'; readonly id: string; readonly result: string };
 
 /** Every task and job writes the numbers below this to its stream. */
-export const CHUNKS = 3;
+export const CHUNKS = 5;
 
 export interface Chunk {
   readonly id: string;

@@ -22,7 +22,7 @@ import { replayTimers } from './timers-and-tasks.ts';
 
 /** Unless the error asks for another. */
 const BACKOFF_MS_MAX = 3000;
-/** Each start ignores a clock that is less than 10 s behind. */
+/** For each jump, since a start ignores a clock that is less than 10 s behind. */
 const LATE_MS_MAX = 12_000;
 /** A process notices within this time that it has lost its partitions. */
 const SESSION_MS = 45_000;
@@ -123,9 +123,9 @@ export const RESTART_RULES: Rules = {
         const next = attempts.find((one) => one.id === failed.id && one.part === failed.part && isBefore(failed, one));
         if (next === undefined || mayBeAskedFor(history, failed, next)) continue;
         const wait = { began: failed.ended, ended: next.began };
-        const starts = history.lives.filter(({ began }) => began > wait.began && began < wait.ended).length;
+        const jumps = history.jumps.filter(({ at }) => at > wait.began && at < wait.ended).length;
         const idleMs = idleMsIn(history, pipeline, wait);
-        if (idleMs > (failed.retryAfterMs ?? BACKOFF_MS_MAX) + Math.max(1, starts) * LATE_MS_MAX)
+        if (idleMs > (failed.retryAfterMs ?? BACKOFF_MS_MAX) + Math.max(1, jumps) * LATE_MS_MAX)
           yield `${next.part} of ${next.id} began ${timeOf(next)}, after ${pipeline} was idle for ${Math.round(idleMs)} ms`;
       }
     }
