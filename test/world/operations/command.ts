@@ -1,5 +1,6 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
+import { pipelinesOf } from '../app/program.ts';
 import { type Running, Violation, type World } from '../contracts.ts';
 import { meetsOutage } from '../excuses.ts';
 import type { Thread } from '../machine/contracts.ts';
@@ -29,6 +30,8 @@ export async function runCommand(world: World, words: readonly string[]): Promis
     history: auditor.history,
     isProcessGone: wasGuest || !running.isReady || !takesCommands(running),
     meetsOutage: meetsOutage(auditor, { began, ended: clock.nowMs }),
+    pipelines: pipelinesOf(world.mix, running.host.release.version),
+    hasGrown: operatorOf(world).hasGrown,
     isMoving: wasMoving || operatorOf(world).isMoving,
   };
   if (isRightRefusal(command, output, situation)) return false;

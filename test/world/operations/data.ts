@@ -4,7 +4,7 @@ import { pipelinesOf } from '../app/program.ts';
 import { type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
 import { backendOf } from '../sites/backends.ts';
 import { runCommand } from './command.ts';
-import { inTurn, type Operator } from './operator.ts';
+import { inTurn, type Operator, operatorOf } from './operator.ts';
 import { isOnLog, rollOut } from './releases.ts';
 
 const MOVE_ATTEMPTS = 4;
@@ -41,6 +41,7 @@ export const DATA_OPERATIONS: StepKinds = {
     pick: (chance, mix) => ({ topic: chance.pick(pipelinesOf(mix)), partitions: chance.between(2, 6) }),
     async play({ topic, partitions }, world) {
       world.auditor.hear({ type: 'grown', topic });
+      operatorOf(world).hasGrown = true;
       await runCommand(world, ['events', 'grow', topic, '--partitions', String(partitions)]);
     },
   }),

@@ -17,6 +17,7 @@ export class Operator {
   restoreCount = 0;
   /** From a move's first command until its abort, or the restart on the new side. */
   isMoving = false;
+  hasGrown = false;
   #last: Promise<unknown> = Promise.resolve();
 
   /** Nobody restores a backup while a move or another backup runs. */

@@ -8,13 +8,16 @@ export interface Situation {
   readonly isProcessGone: boolean;
   readonly meetsOutage: boolean;
   readonly isMoving: boolean;
+  readonly hasGrown: boolean;
+  /** Those that the process has, by the names of their topics. */
+  readonly pipelines: readonly string[];
 }
 
 interface Refusal {
   /** Matches the command's words. */
   readonly of: RegExp;
   readonly says: RegExp;
-  when(situation: Situation): boolean;
+  when(situation: Situation, command: string): boolean;
 }
 
 const ANY = /(?:)/;
@@ -22,6 +25,10 @@ const always = (): boolean => true;
 
 function hasErased({ history }: Situation): boolean {
   return possible(history, 'erase').length > 0;
+}
+
+function lacksTopic({ pipelines }: Situation, command: string): boolean {
+  return !command.split(' ').some((word) => pipelines.includes(word));
 }
 
 const REFUSALS: readonly Refusal[] = [
@@ -32,6 +39,7 @@ const REFUSALS: readonly Refusal[] = [
   { of: /^events grow/, says: /can only grow, not to/, when: always },
   { of: /^events grow/, says: /has not read \d+ events/, when: always },
   { of: /^events grow/, says: /has moved to/, when: ({ isMoving }) => isMoving },
+  { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
   // docs/moving-to-kafka.md
   {
@@ -40,8 +48,13 @@ const REFUSALS: readonly Refusal[] = [
     when: (situation) => hasErased(situation) || possible(situation.history, 'drop').length > 0,
   },
   { of: /^events move --all --to/, says: /delete it there/, when: hasErased },
+  {
+    of: /^events move --all --to/,
+    says: /partitions, and .* keys would change theirs/,
+    when: ({ hasGrown }) => hasGrown,
+  },
 ];
 
 export function isRightRefusal(command: string, output: string, situation: Situation): boolean {
-  return REFUSALS.some(({ of, says, when }) => of.test(command) && says.test(output) && when(situation));
+  return REFUSALS.some(({ of, says, when }) => of.test(command) && says.test(output) && when(situation, command));
 }
