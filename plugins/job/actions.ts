@@ -9,9 +9,6 @@ import { rowOf } from './phases.ts';
 import { type Calls, type Job, TASKS } from './record.ts';
 import type { Turn } from './turn.ts';
 
-/** How much of a failure's line in the log counts as its cause. */
-const CAUSE_CHARS = 40;
-
 export const CANCEL_ACTIONS = { cancel, abort, cancelFailure };
 export const OUTCOME_ACTIONS = { end, queue, endCancel, endFailure, countAttempts };
 
@@ -108,12 +105,7 @@ function fail(turn: Turn, job: Job, { outcome }: OutcomeInput, error: TaskError)
   job.run = ended(turn, job.run, outcome);
   job.phase = 'failing';
   job.error = job.run.error;
-  logFailure(turn, `the job has failed: ${job.error}`, error);
-}
-
-/** Many failures with one cause share a line, but must not hide another cause. The start of the message, without numbers, tells them apart. */
-function logFailure(turn: Turn, text: string, error: TaskError): void {
-  turn.warnings.push([text.replace(/\d/g, '').slice(0, CAUSE_CHARS), text, error]);
+  turn.warnings.push(['failed', `the job has failed: ${job.error}`, error]);
 }
 
 function postpone(turn: Turn, job: Job, input: OutcomeInput, { untilMs, why, checkpoint }: Wait): void {
@@ -139,7 +131,6 @@ function endCancel(turn: Turn, job: Job, input: OutcomeInput): void {
 
 function endFailure(turn: Turn, job: Job, { outcome }: OutcomeInput): void {
   job.onFailure = ended(turn, job.onFailure, outcome);
-  if (outcome.error !== undefined) logFailure(turn, `onFailure has failed: ${job.onFailure.error}`, outcome.error);
 }
 
 /** Counts the attempts of a task that ended without succeeding or failing. Its last attempt does not count. */

@@ -120,8 +120,7 @@ export function defineJob<
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
     schedules: cronOptionsOf(definition.schedule, startOn),
-    // `showsJobs` tells the runtime not to log a failed task, because the handler logs the job's failure.
-    view: { ...viewOf(rules), ...readsOf(readerOf(rules)), showsJobs: true },
+    view: { ...viewOf(rules), ...readsOf(readerOf(rules)) },
     create: (options: Options, context: HandlerContext) => {
       if (definition.run === undefined) throw new TypeError(`job ${name} needs a function run`);
       return new JobHandler(withOptions(options), context);

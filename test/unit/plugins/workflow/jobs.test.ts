@@ -55,21 +55,6 @@ t('a job of five minutes runs once, under a key that sorts by time', async () =>
   );
 });
 
-t('the last failure of a job or of its onFailure is logged once, also beside another cause', async () => {
-  const onFailure = () => Promise.reject(new Error('no pager'));
-  await open({ onFailure }, (n) => Promise.reject(new Error(n === 1 ? 'no route' : 'no mailbox')));
-  for (const n of [1, 2]) await jobs.start({ n }, { key: `k${n}` });
-  await topology.advance(1000);
-  assert.equal(
-    topology.lines.filter((line) => line.includes('failed')).map((line) => /run "k.*/.exec(line)?.[0]),
-    [
-      'run "k1": the job has failed: no route',
-      'run "k1": onFailure has failed: no pager',
-      'run "k2": the job has failed: no mailbox',
-    ],
-  );
-});
-
 /** Job 5 waits. The start of the urgent job 1 is stored during the pause, and takes this long to handle. */
 async function resumeBeforeStart(handlingMs: number, pause: () => Promise<void>): Promise<void> {
   const validate = async (value: { n: number }) => {

@@ -75,8 +75,6 @@ interface TaskAttemptsOptions {
   readonly pipeline: string;
   readonly step: StepName;
   readonly retry: EventRetryPolicy;
-  /** False if the handler logs the failures of its tasks itself. */
-  readonly logsFailures: boolean;
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
   readonly gate: StartGate;
@@ -493,7 +491,7 @@ export class TaskAttempts {
 
   /** A request has no attempts, and ends here too. */
   conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
-    const { outcomes, queue, step, logsFailures } = this.#options;
+    const { outcomes, queue, step } = this.#options;
     if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;
     if (progress.outage?.tries === 1)
       this.#causes.warn(`${describe(task)} waits for its target`, { ...step, message: progress.failure ?? '' });
@@ -501,8 +499,7 @@ export class TaskAttempts {
     if (end.type === 'failed') {
       this.counts.failed += 1;
       // A cancel is deliberate, so it needs no warning.
-      const isCancelled = task.request !== undefined && end.error.code === 'cancelled';
-      if (logsFailures && !isCancelled)
+      if (task.request === undefined || end.error.code !== 'cancelled')
         this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...end.error });
     }
     outcomes.end(task, { progress, end });

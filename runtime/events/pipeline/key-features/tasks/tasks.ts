@@ -9,7 +9,6 @@
  * `eager` task may begin before its record: see eager-starts.ts.
  */
 
-import type { StateView } from '../../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
@@ -57,7 +56,6 @@ interface TasksOptions {
   readonly step: StepName;
   readonly retry: EventRetryPolicy;
   readonly timeoutMs: number;
-  readonly view: StateView | undefined;
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
   readonly gate: StartGate;
@@ -134,7 +132,6 @@ export class Tasks implements LeavingTasks {
     this.outcomes = outcomes;
     this.attempts = new TaskAttempts({
       ...options,
-      logsFailures: !('showsJobs' in (options.view ?? {})),
       queue,
       records,
       outcomes,
