@@ -26,7 +26,7 @@ const BACKOFF_MS_MAX = 3000;
 const LATE_MS_MAX = 12_000;
 /** A process notices within this time that it has lost its partitions. */
 const SESSION_MS = 45_000;
-const DEATHS = ['kill', 'power-cut', 'wrong-clock'];
+const DEATHS = ['kill', 'power-cut', 'wrong-clock', 'downtime'];
 
 /** The faults in which a living process may not reach its disk or its peers. */
 function outagesOf({ troubles }: History): Span[] {
@@ -133,12 +133,14 @@ export const RESTART_RULES: Rules = {
 
   *'a key runs in one process at a time'(history) {
     const calls = history.attempts.filter(({ part }) => part !== 'consume');
-    // A process that is about to end no longer holds its keys.
-    for (const old of calls.filter(({ how }) => how !== 'killed')) {
-      const since = { began: old.began - SESSION_MS, ended: old.ended };
+    for (const old of calls) {
+      const life = history.lives[old.process - 1] ?? { began: 0, ended: 0 };
+      // A process that is about to end no longer holds its keys.
+      const ended = old.how === 'killed' ? life.ended : old.ended;
+      const since = { began: Math.max(life.began, old.began - SESSION_MS), ended };
       if (outagesOf(history).some((outage) => overlap(outage, since))) continue;
       for (const one of calls.filter((call) => call.process !== old.process && queueOf(call) === queueOf(old)))
-        if (one.began > old.began && one.began < old.ended)
+        if (one.began > old.began && one.began < ended)
           yield `${one.part} of ${one.id} began ${timeOf(one)}, while process ${old.process} ran ${old.id}`;
     }
   },
