@@ -64,6 +64,18 @@ t('on Kafka, a growth and a rolling deploy interrupt no job and no step', async 
   assert.match(lines.join('\n'), /partition \d moves, and \d+ of its tasks keep running here/);
 });
 
+t('of two commands that grow one topic on Kafka at once, one says that the other came first', async () => {
+  const steps = Array.from(
+    { length: 4 },
+    (): Step => ({ kind: 'grow', afterMs: 2, args: { topic: 'mail', partitions: 6 } }),
+  );
+  const lines: string[] = [];
+  const mix = { site: 'kafka', kinds: ['job'], settings: 1 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /cannot grow: it has got at least that many partitions/);
+});
+
 t('a cancel that a web process stores under a new name reaches a worker with the old one', async () => {
   const start = { kind: 'job', args: { ...JOB, delayMs: 15_000 } };
   const steps = [{ kind: 'web-first', afterMs: 100, args: { pipeline: 'mail', renames: true, start } }];

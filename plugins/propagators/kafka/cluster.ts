@@ -14,6 +14,12 @@ import { callBroker, KafkaClients, kafkaCode, versionFault } from './client.ts';
 import type { Unpacking } from './fetch-response.ts';
 import type { KafkaOptions } from './options.ts';
 
+/** By Kafka's error code. The client package's text for INVALID_PARTITIONS speaks of a number below 1. */
+const GROWTH_REFUSALS: Readonly<Record<string, string>> = {
+  TOPIC_AUTHORIZATION_FAILED: "allow the user to alter the topic, or use Kafka's tools",
+  INVALID_PARTITIONS: 'it has got at least that many partitions meanwhile',
+};
+
 export { kafkaCode };
 
 const BACKOFF = { delayMs: 5, maxDelayMs: 2000 };
@@ -155,10 +161,7 @@ export class KafkaCluster {
     await this.#client
       .createPartitions({ topics: [{ name: this.topic, count, assignments: null }] })
       .catch((error: unknown) => {
-        const isForbidden = kafkaCode(error) === 'TOPIC_AUTHORIZATION_FAILED';
-        throw this.refusal(
-          `cannot grow: ${isForbidden ? "allow the user to alter the topic, or use Kafka's tools" : reasonOf(error)}`,
-        );
+        throw this.refusal(`cannot grow: ${GROWTH_REFUSALS[kafkaCode(error) ?? ''] ?? reasonOf(error)}`);
       });
     this.#client.clearMetadata();
   }

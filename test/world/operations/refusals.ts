@@ -36,9 +36,9 @@ const REFUSALS: readonly Refusal[] = [
   { of: ANY, says: /^(?!.*the copy differs)/s, when: ({ isProcessGone, meetsOutage }) => isProcessGone || meetsOutage },
 
   // docs/topics.md
-  { of: /^events grow/, says: /can only grow, not to/, when: always },
-  { of: /^events grow/, says: /has not read \d+ events/, when: always },
-  { of: /^events grow/, says: /has moved to/, when: ({ isMoving }) => isMoving },
+  { of: /^events grow/, says: /can only grow, not to|at least that many partitions/, when: always },
+  { of: /^events grow/, says: /events, whose keys would move|may have unread events/, when: always },
+  { of: /^events grow/, says: /has moved to|events move/, when: ({ isMoving }) => isMoving },
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
   // docs/moving-to-kafka.md
