@@ -47,6 +47,7 @@ class Script {
   readonly isAlone = true;
   readonly jumps: History['jumps'][number][] = [];
   readonly trimmedSince = Infinity;
+  readonly growths = [];
   readonly gaps: History['gaps'][number][] = [];
   readonly onKafkaSince = Infinity;
   hasSchedule = false;

@@ -208,6 +208,8 @@ export interface History {
   readonly jumps: readonly { readonly at: number; readonly byMs: number }[];
   /** Since when topics may have lost handled events. */
   readonly trimmedSince: number;
+  /** When an operator has begun to grow the ledger's topic. */
+  readonly growths: readonly number[];
   /** When the log has warned that retention removed events of the ledger before a group read them. */
   readonly gaps: readonly { readonly at: number; readonly isOfConsumer: boolean }[];
   /** Since when the topics are on Kafka. */

@@ -27,6 +27,9 @@ const LAST_BYTES = 5 * 2 ** 20;
 /** A process notices within this time that another program has filled its disk. */
 const DISK_LOOK_MS = 1100;
 
+/** Until every producer knows of a growth. */
+const GROWTH_MS = 60_000;
+
 function causeOf(history: History, id: string): Call<'post' | 'start'> | undefined {
   return postsOf(history).get(id) ?? startOf(history, id);
 }
@@ -72,6 +75,11 @@ function leavesTopic(left: readonly NotErased[], topic: string): boolean {
 
 function tenantOf({ key }: Attempt): string {
   return key.slice(0, key.indexOf('/') + 1);
+}
+
+/** As in Kafka, a consumer that lags while a topic grows there can get a key's events out of order (docs/topics.md). */
+function mayHaveChangedPartition({ growths, onKafkaSince }: History, post: Span, later: Span): boolean {
+  return growths.some((at) => at > onKafkaSince && at < later.began && post.began < at + GROWTH_MS);
 }
 
 function consumedIn({ attempts }: History): Attempt[] {
@@ -143,7 +151,8 @@ export const OPERATION_RULES: Rules = {
       const first = done.find(({ id }) => id === post.given.id);
       const laterIds = posts.filter((one) => one.key === post.key && isBefore(post, one)).map(({ given }) => given.id);
       const early = consumedIn(history).find((one) => laterIds.includes(one.id) && !(first && isBefore(first, one)));
-      const missedBy = early ?? (first === undefined && history.hasConsumer ? history.surveys.at(-1) : undefined);
+      const overtaken = early && mayHaveChangedPartition(history, post, early) ? undefined : early;
+      const missedBy = overtaken ?? (first === undefined && history.hasConsumer ? history.surveys.at(-1) : undefined);
       if (
         missedBy !== undefined &&
         !mayBeErased(history, post, missedBy) &&

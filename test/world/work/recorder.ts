@@ -45,6 +45,7 @@ export class Recorder {
   readonly #since = { trimmedSince: Infinity, onKafkaSince: Infinity };
   readonly #jumps: History['jumps'][number][] = [];
   readonly #gaps: History['gaps'][number][] = [];
+  readonly #growths: number[] = [];
   #lastStamp = 0;
   #ids = 0;
 
@@ -71,6 +72,7 @@ export class Recorder {
       restores: this.#restores,
       jumps: this.#jumps,
       gaps: this.#gaps,
+      growths: this.#growths,
       hasSchedule: kinds.includes('schedule'),
       hasConsumer: kinds.includes('consume'),
       parks: parksIn(this.world.mix),
@@ -129,6 +131,8 @@ export class Recorder {
           at: now,
           backup: this.#backups.get(news.backup) ?? { began: 0, ended: now },
         });
+      case 'grown':
+        return void (news.topic === 'ledger' && this.#growths.push(now));
       case 'retention':
         this.#since.trimmedSince = Math.min(this.#since.trimmedSince, now);
         return;
