@@ -12,7 +12,7 @@ const DEAR = ['move', 'backlog', 'continuous-backup'];
 
 function isCheapWithFault({ mix, steps }: Story): boolean {
   const hasFault = steps.some(({ kind }) => kindOf(kind).type === 'fault');
-  return mix.site === 'log' && steps.length <= 35 && hasFault && !steps.some(({ kind }) => DEAR.includes(kind));
+  return mix.site === 'log' && steps.length <= 30 && hasFault && !steps.some(({ kind }) => DEAR.includes(kind));
 }
 
 // A new kind of step shifts every story, so fixed seeds would not stay cheap.

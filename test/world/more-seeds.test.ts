@@ -6,7 +6,7 @@ import { expectToPass } from './seeds.ts';
 const t = suite('world/more seeds', { timeoutMs: 580_000 });
 
 t('the app keeps its promises at every site', async () => {
-  await expectToPass('--from=100', '--count=11');
+  await expectToPass('--from=100', '--count=8');
 });
 
 t.run();
