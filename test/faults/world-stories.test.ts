@@ -64,6 +64,23 @@ t('on Kafka, a growth and a rolling deploy interrupt no job and no step', async 
   assert.match(lines.join('\n'), /partition \d moves, and \d+ of its tasks keep running here/);
 });
 
+t('a call that outlasts a handover holds its key, although the clocks differ by 40 seconds', async () => {
+  const event = { pipeline: 'ledger', waitMs: 12_000, mishap: 'none', via: 0 };
+  const steps: Step[] = [
+    { kind: 'clock-jump', afterMs: 3000, args: { service: 0, byMs: -40_000 } },
+    ...['acme/ada', 'acme/bob', 'zeta/cy', 'dee'].map(
+      (key, at): Step => ({ kind: 'publish', afterMs: at === 0 ? 55_000 : 10, args: { ...event, key } }),
+    ),
+    { kind: 'deploy', afterMs: 500, args: {} },
+  ];
+  const lines: string[] = [];
+  // With these settings, the handler ignores its signal, and a handover waits only briefly.
+  const mix = { site: 'kafka', kinds: ['publish'], settings: 37 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /events wait for 1 aborted call/);
+});
+
 t('of two commands that grow one topic on Kafka at once, one says that the other came first', async () => {
   const steps = Array.from(
     { length: 4 },

@@ -22,6 +22,7 @@ import { CauseLog } from '../../../shared/pipeline-log.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import type { RunningCall } from './detached-calls.ts';
+import { Heartbeats } from './heartbeats.ts';
 import { commitNotes, type SharedNotesOptions } from './shared-notes.ts';
 import { recordsFor, type TaskRecords } from './task-records.ts';
 
@@ -52,6 +53,7 @@ export class AwaitedCalls {
   nextMs = Infinity;
   readonly #options: AwaitedOptions;
   readonly #causes: CauseLog;
+  readonly #heartbeats: Heartbeats;
   readonly #byRef = new Map<string, RunningCall>();
   /**
    * Sets of task refs. `#changed` has the notes to check now, `#open` those to check every `LOOK_MS`, and `#committing` those that a
@@ -64,6 +66,7 @@ export class AwaitedCalls {
   constructor(options: AwaitedOptions) {
     this.#options = options;
     this.#causes = new CauseLog(options.seams.log);
+    this.#heartbeats = new Heartbeats(options);
   }
 
   get size(): number {
@@ -120,7 +123,7 @@ export class AwaitedCalls {
     if (stored === null || !mayStartIn(home)) return this.#release(ref);
     const note: CallNote = JSON.parse(stored.text);
     const found = { ref, partition: stored.partition, note };
-    const step = nextCallStep(note, { task, isAlive: intake.store.noteOf(note.sign) !== null, isBusy: isBusy(ref) });
+    const step = nextCallStep(note, { task, isAlive: this.#heartbeats.isAlive(note.sign), isBusy: isBusy(ref) });
     this.#open.add(ref);
     if (task === null || step === 'remove') return this.#commit(found, null, home);
     this.#byRef.set(ref, { task, startedMs: note.startedMs });

@@ -19,13 +19,12 @@ import {
 import type { StoreRecord } from '../../../../../core/events/state/record-format.ts';
 import type { StoredTask } from '../../../../../core/events/tasks/task-record.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
+import { heartbeat } from './heartbeats.ts';
 import { commitNotes, type SharedNotesOptions } from './shared-notes.ts';
 import type { TaskRecords } from './task-records.ts';
 
 /** How often this process renews the note that shows that it is alive, and checks the store for cancels. */
 const LOOK_MS = 1000;
-/** How long that note stays valid without a renewal. */
-const SIGN_MS = 10_000;
 
 export interface RunningCall {
   readonly task: StoredTask;
@@ -177,10 +176,7 @@ export class DetachedCalls {
 
   /** All calls of this process share one sign of life. The owner of partition 0 removes that note once it has expired. */
   #signOfLife(): StoreRecord {
-    // In wall time, because other processes read it.
-    const nowMs = this.#options.seams.clock.now();
-    const expiresMs = Math.ceil(nowMs + SIGN_MS);
-    return { type: 'note', partition: 0, name: this.#signName, text: 'true', expiresMs };
+    return heartbeat(this.#signName, 0, this.#options.seams.clock.now());
   }
 
   #noteOf({ task: { ref, home, id, attempt, dueMs }, startedMs }: Detached, stage: CallStage): StoreRecord {

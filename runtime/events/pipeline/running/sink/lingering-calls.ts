@@ -4,12 +4,11 @@
  */
 
 import { ringHash } from '../../../../../core/kit/placement/hash-ring.ts';
+import { Heartbeats, heartbeat } from '../../key-features/tasks/heartbeats.ts';
 import { commitNotes, type SharedNotesOptions } from '../../key-features/tasks/shared-notes.ts';
 
 /** How often the note is renewed, and how often the next owner looks at it. */
 export const LINGER_LOOK_MS = 1000;
-/** How long it outlives its process. */
-const KEEP_MS = 10_000;
 
 const NOTES = { from: 'lingers/', before: 'lingers0', limit: Infinity } as const;
 
@@ -23,19 +22,22 @@ export class LingeringCalls {
   /** Calls whose first note is not committed yet. */
   unannounced = 0;
   readonly #options: SharedNotesOptions;
+  readonly #heartbeats: Heartbeats;
 
   constructor(options: SharedNotesOptions) {
     this.#options = options;
+    this.#heartbeats = new Heartbeats(options);
   }
 
   get isEmpty(): boolean {
-    const { intake, seams } = this.#options;
-    return !intake.store.isShared || intake.store.notes(NOTES).every(({ expiresMs }) => expiresMs <= seams.clock.now());
+    const { store } = this.#options.intake;
+    // It looks at every note, so that their silences are measured side by side.
+    return !store.isShared || store.notes(NOTES).filter(({ name }) => this.#heartbeats.isAlive(name)).length === 0;
   }
 
   has(call: Call): boolean {
     const { store } = this.#options.intake;
-    return store.isShared && store.noteOf(nameOf(call)) !== null;
+    return store.isShared && this.#heartbeats.isAlive(nameOf(call));
   }
 
   /** Keeps the note until the call has ended. Never rejects. */
@@ -53,13 +55,9 @@ export class LingeringCalls {
     }
   }
 
-  #write(call: Call, text: string | null): Promise<boolean> {
+  #write(call: Call, text: 'true' | null): Promise<boolean> {
     const { seams, onChange } = this.#options;
-    // In wall time, because other processes read it.
-    const nowMs = seams.clock.now();
-    const expiresMs = Math.ceil(nowMs + KEEP_MS);
-    const note = { type: 'note', partition: call.home, name: nameOf(call), text, expiresMs } as const;
-    const committed = commitNotes(this.#options, [note]);
+    const committed = commitNotes(this.#options, [heartbeat(nameOf(call), call.home, seams.clock.now(), text)]);
     onChange();
     return committed;
   }
