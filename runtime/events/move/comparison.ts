@@ -151,7 +151,8 @@ export class Comparison {
     const { source, target, nowMs } = this.#sides;
     const isTrimmed = await copy.isTrimmed();
     const mayBeDeleted = mayDelete(target.settings, record, { nowMs: nowMs(), isFirst, isTrimmed });
-    for (let found = await copy.head(); ; found = await copy.next()) {
+    const head = await copy.head();
+    for (let found = head; ; found = await copy.next()) {
       const isEqual = found !== null && isSameRecord(record, found);
       const relation = relate({ source: record, copy: found, isEqual, mayBeDeleted });
       if (relation === 'same' && found !== null) {
@@ -161,6 +162,7 @@ export class Comparison {
       if (relation === 'missing' && mayBeDeleted) return 'deleted';
       if (this.#wasErased(record, copy)) return 'erased';
       if (relation === 'extra' && found !== null && this.#mayLack(found, isFirst)) continue;
+      if (found === head && this.#fillsGap(record, copy)) return 'erased';
       const what = `partition ${this.#partition}, offset ${record.offset} of ${source.name}`;
       const where = found === null ? 'has an end before it' : `has something else at offset ${found.offset}`;
       throw new Error(`the copy differs at ${what}: ${target.name} ${where}. ${REMEDY}`);
@@ -171,6 +173,15 @@ export class Comparison {
   #wasErased({ origin, record }: RecordAtOffset, copy: RecordCursor): boolean {
     if (origin === null || record.key === null || !copy.skips(origin)) return false;
     return this.#sides.target.mayHaveErased?.(this.#partition, origin) === true;
+  }
+
+  /**
+   * A record that was written on Kafka names no offset here. But an aborted move back may have copied it, and an erase removed it
+   * since. Each unused offset before the copy's next record accounts for one such record.
+   */
+  #fillsGap({ origin, record }: RecordAtOffset, copy: RecordCursor): boolean {
+    const offset = origin === null && record.key !== null ? copy.takeUnused() : null;
+    return offset !== null && this.#sides.target.mayHaveErased?.(this.#partition, offset) === true;
   }
 
   /** Whether the source may have deleted this record of the copy. One with an origin has surely been there. */
@@ -216,6 +227,11 @@ class RecordCursor {
   /** Whether the offset is in the gap before the record that `head` has returned. */
   skips(offset: number): boolean {
     return this.#from <= offset && offset < (this.#piece[this.#at]?.offset ?? this.#end);
+  }
+
+  /** Moves past one offset of that gap. @returns the offset, or null if none is left */
+  takeUnused(): number | null {
+    return this.skips(this.#from) ? this.#from++ : null;
   }
 
   /** Whether retention has removed offsets right before the record that is next. */

@@ -56,4 +56,37 @@ t('young records that are missing are refused, if retention has not removed them
   for (const target of [withGap, sideFrom(3, {})]) await assert.rejects(compareAt(0, target), /the copy differs/);
 });
 
+/** Each letter is a record with that key, and each dash an offset without a record. */
+function sideWith(letters: string, more: Partial<MoveSide> = {}): MoveSide {
+  const records = [...letters].flatMap((letter, offset) => {
+    const record = { key: Buffer.from(letter), value: null, headers: [] };
+    return letter === '-' ? [] : [{ offset, timeMs: 0, origin: null, record }];
+  });
+  return {
+    ...sideFrom(0, {}),
+    async *scan(_: number, from: number, end: number) {
+      yield records.filter(({ offset }) => offset >= from && offset < end);
+    },
+    ...more,
+  };
+}
+
+async function compareWith(copy: string, mayHaveErased = true): Promise<Comparison> {
+  const [source, target] = [sideWith('abcde'), sideWith(copy, { mayHaveErased: () => mayHaveErased })];
+  const comparison = new Comparison({ source, target, nowMs: () => 0, signal: new AbortController().signal }, 0);
+  await comparison.compare({ source: 5, copy: copy.length }).next();
+  return comparison;
+}
+
+t('records that an aborted move back has copied may be erased since', async () => {
+  const comparison = await compareWith('-a--d-');
+  assert.equal([comparison.events, comparison.erasedThere], [2, 3]);
+  assert.is((await comparison.positionOf({ offset: 1, ahead: [] })).offset, 4);
+});
+
+t('more missing records than unused offsets are refused, and so is a gap that no erase explains', async () => {
+  await assert.rejects(compareWith('a-de'), /the copy differs/);
+  await assert.rejects(compareWith('a--de', false), /the copy differs/);
+});
+
 t.run();
