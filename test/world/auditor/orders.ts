@@ -7,6 +7,7 @@ import {
   type Call,
   type History,
   jumpedIn,
+  mayBeBetween,
   mayBeDropped,
   mayBeErased,
   ORDER_PARTS,
@@ -64,7 +65,12 @@ export const ORDER_RULES: Rules = {
   *'map runs each item, a few at a time, and keeps the order of the results'(history) {
     for (const { id, result, start, attempts } of ordersOf(history)) {
       const picks = attempts.filter(({ part }) => part === 'pick');
-      for (const pick of picks) {
+      // A held item gives up its slot, and a retry continues all held items at once.
+      const followsRetry = (pick: Attempt): boolean =>
+        possible(history, 'retry', start).some((retry) =>
+          picks.some((one) => one.how === 'threw' && mayBeBetween(one, retry, pick)),
+        );
+      for (const pick of picks.filter((one) => !followsRetry(one))) {
         const others = picks.filter((one) => one.process === pick.process && one.began < pick.began);
         if (others.filter(({ ended }) => ended > pick.began).length >= PICKERS)
           yield `${id} began too many items ${timeOf(pick)}`;
