@@ -48,6 +48,16 @@ function fill(disk: Disk, fillers: Fillers): void {
   disk.othersBytes = Math.max(0, disk.capacityBytes - disk.usedBytes - leftBytes);
 }
 
+/** Kafka refuses records that are over an hour ahead of its clock, and nothing in a story sets a clock right again. */
+const AHEAD_MAX_MS = 3_500_000;
+
+function setClocks({ auditor }: World, computers: readonly Computer[], wantedMs: number): void {
+  const byMs = Math.min(wantedMs, ...computers.map(({ aheadMs }) => AHEAD_MAX_MS - aheadMs));
+  if (byMs === 0) return;
+  for (const computer of new Set(computers)) computer.aheadMs += byMs;
+  auditor.hear({ type: 'clock', byMs });
+}
+
 /** Mostly with a right clock. One that is set back must end up behind the last write, so its downtime is short. */
 function pickDowntime(chance: Prng, { site }: Mix) {
   // Stored timers wait for such a clock, and waiting is dear on Kafka.
@@ -65,12 +75,10 @@ export const FAULTS: StepKinds = {
   downtime: stepKind({
     type: 'fault',
     pick: pickDowntime,
-    async play({ how, downMs, byMs }, { site: { services }, clock, auditor }) {
-      const over = clock.sleep(downMs).then(() => {
-        if (byMs === 0) return;
-        for (const computer of new Set(services.map((one) => one.computer))) computer.aheadMs += byMs;
-        auditor.hear({ type: 'clock', byMs });
-      });
+    async play({ how, downMs, byMs }, world) {
+      const { services } = world.site;
+      const computers = () => services.map(({ computer }) => computer);
+      const over = world.clock.sleep(downMs).then(() => setClocks(world, computers(), byMs));
       await Promise.all(services.map((one) => one.restart(how, () => over)));
     },
   }),
@@ -149,8 +157,7 @@ export const FAULTS: StepKinds = {
     async play({ service, byMs }, world) {
       const { computer } = serviceOf(world, service);
       const restarted = cutPower(world, computer, 500);
-      computer.aheadMs += byMs;
-      world.auditor.hear({ type: 'clock', byMs });
+      setClocks(world, [computer], byMs);
       await restarted;
     },
   }),
@@ -162,8 +169,7 @@ export const FAULTS: StepKinds = {
       byMs: chance.chance(0.5) ? -chance.skewed(100, 60_000) : chance.skewed(100, 3_600_000),
     }),
     async play({ service, byMs }, world) {
-      serviceOf(world, service).computer.aheadMs += byMs;
-      world.auditor.hear({ type: 'clock', byMs });
+      setClocks(world, [serviceOf(world, service).computer], byMs);
       await world.clock.sleep(1000);
     },
   }),
