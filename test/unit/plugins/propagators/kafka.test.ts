@@ -1,11 +1,10 @@
 /** What the `kafka` propagator does without a broker; test/interop has the rest. */
 
+import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { register } from 'node:module';
 import { join } from 'node:path';
 import type { RecordsBatch } from '@platformatic/kafka';
-import type { BrokerGroups } from '../../../../core/hooks/steps.ts';
 import kafka from '../../../../plugins/propagators/kafka/index.ts';
 import { saslOptions, tlsOptions } from '../../../../plugins/propagators/kafka/options.ts';
 import { readCommitted } from '../../../../plugins/propagators/kafka/reading.ts';
@@ -90,16 +89,21 @@ propagator('certificates and passwords are read as they were saved, and unusable
   directory.remove();
 });
 
-propagator('without its client, the error says what to install', async () => {
-  // As if it were not installed: its name does not resolve. Only once, because other test files share this process.
-  register(`data:text/javascript,let asked = 0; export const resolve = (name, context, next) => {
-    if (name !== '@platformatic/kafka' || asked++ > 0) return next(name, context);
+propagator('without its client, the error says what to install', () => {
+  // In a process of its own, because an earlier test file in this one may have loaded the client.
+  const hook = `export const resolve = (name, context, next) => {
+    if (name !== '@platformatic/kafka') return next(name, context);
     throw Object.assign(new Error('Cannot find package ' + name), { code: 'ERR_MODULE_NOT_FOUND' });
-  }`);
-  const bench = makeBench();
-  const context = { ...bench.context, brokerGroups: () => Promise.reject<BrokerGroups>(new Error('not reached')) };
-  const making = makePropagator(kafka, { brokers: 'localhost:1' }, { ...bench, context });
-  await assert.rejects(making, /needs the package @platformatic\/kafka: npm install @platformatic\/kafka@1/);
+  }`;
+  const load = (path: string): string => `await import(${JSON.stringify(new URL(path, import.meta.url))})`;
+  const program = `(await import('node:module')).register(${JSON.stringify(`data:text/javascript,${hook}`)});
+    const { default: kafka } = ${load('../../../../plugins/propagators/kafka/index.js')};
+    const { makeBench, makePropagator } = ${load('../../../support/plugin-bench.js')};
+    const bench = makeBench();
+    const context = { ...bench.context, brokerGroups: () => Promise.reject(new Error('not reached')) };
+    await makePropagator(kafka, { brokers: 'localhost:1' }, { ...bench, context });`;
+  const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program], { encoding: 'utf8' });
+  assert.match(stderr, /needs the package @platformatic\/kafka: npm install @platformatic\/kafka@1/);
 });
 
 propagator.run();
