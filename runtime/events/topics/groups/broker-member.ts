@@ -337,7 +337,11 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     if (this.cursor(partition) !== null || !this.#wasAssigned) return await super.positionOf(partition);
     const path = `${this.#options.pathOf()}/${partition}`;
     const znode = await this.#options.znodes.read(path);
-    return znode && parseOffset(path, znode.data);
+    if (znode !== null) return parseOffset(path, znode.data);
+    // No member has taken the partition yet. The first one will begin here.
+    const { setElsewhere, begin } = this.#options;
+    const offset = (await setElsewhere([partition])).get(partition) ?? (await begin([partition])).get(partition);
+    return { offset: offset ?? 0, ahead: [] };
   }
 
   /** A partition that cannot be reached counts with its last known end. */

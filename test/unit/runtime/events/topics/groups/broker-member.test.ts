@@ -2,6 +2,7 @@
 
 import type { BrokerMembership } from '../../../../../../core/hooks/steps.ts';
 import { MapZnodes, VirtualClock } from '../../../../../../runtime/app/testing.ts';
+import type { NotingSubscription } from '../../../../../../runtime/events/shared/batch-commits.ts';
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import { openBrokerGroups } from '../../../../../../runtime/events/topics/groups/broker-member.ts';
 import { NEVER } from '../../../../../../runtime/kit/shared-abort.ts';
@@ -59,6 +60,22 @@ t('a member waits until another one in the same process has finished its work on
   await handedOver;
   assert.equal([...second.wanted()], [[0, 1]]);
   await Promise.all([first.close(), second.close()]);
+});
+
+t('a partition that no member has taken yet has the position at which its first member will begin', async () => {
+  const member = openBrokerGroups(withChildren(new MapZnodes()), SYSTEM_SEAMS, NEVER).join({
+    ...MEMBERSHIP,
+    setElsewhere: async () => new Map([[1, 4]]),
+    begin: async (partitions) => new Map(partitions.map((one) => [one, 2])),
+  });
+  await member.assign([]);
+  const subscription: NotingSubscription = member;
+  const positions = await Promise.all([0, 1].map((partition) => subscription.positionOf?.(partition)));
+  assert.equal(
+    positions.map((position) => position?.offset),
+    [2, 4],
+  );
+  await member.close();
 });
 
 t.run();
