@@ -55,36 +55,6 @@ t('a job of five minutes runs once, under a key that sorts by time', async () =>
   );
 });
 
-/** Job 5 waits. The start of the urgent job 1 is stored during the pause, and takes this long to handle. */
-async function resumeBeforeStart(handlingMs: number, pause: () => Promise<void>): Promise<void> {
-  const validate = async (value: { n: number }) => {
-    if (value.n === 1) await topology.clock.wait(handlingMs, new AbortController().signal);
-    return { value };
-  };
-  const input = { '~standard': { version: 1, vendor: 'test', validate } };
-  await open({ concurrency: 1, input }, async (n) => calls.push(n));
-  await jobs.pause();
-  await jobs.start({ n: 5 }, { priority: 5 });
-  await pause();
-  await topology.publish('job', { type: 'start', partitionkey: 'urgent', data: { n: 1 }, priority: 1 });
-  await jobs.resume();
-}
-
-for (const [what, pause] of Object.entries({ jobs: () => jobs.pause(), pipeline: () => topology.pause('job') }))
-  t(`after a pause of the ${what}, an urgent job runs first, as soon as its start is handled`, async () => {
-    await resumeBeforeStart(10, pause);
-    await topology.advance(10);
-    assert.equal(calls, [1, 5]);
-  });
-
-t('after a pause, a slow start holds up the other jobs for only a second', async () => {
-  await resumeBeforeStart(5000, () => jobs.pause());
-  await topology.advance(999);
-  assert.equal(calls, []);
-  await topology.advance(1);
-  assert.equal(calls, [5]);
-});
-
 t('wrong calls are refused, and asking for a result starts nothing', async () => {
   await open();
   assert.match(await failure(jobs.start({ n: 'x' })), /EventDataError/);

@@ -69,7 +69,6 @@ import type { BlockWatch } from './block-watch.ts';
 import { DiskHold } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import { LingeringEvents } from './lingering-events.ts';
-import { ResumeHold } from './resume-hold.ts';
 import { WorkMeter } from './work-meter.ts';
 
 /** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
@@ -808,7 +807,6 @@ export class Sink implements IntakeReader {
       { step: () => this.#gate.step(), waitMs: (now) => this.#gate.nextMs - now.elapsedMs },
       { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
       intake.guard,
-      tasks && this.#newResumeHold(tasks),
       tasks,
       // Clean up, and make room.
       { step: () => this.#followLoads() },
@@ -819,21 +817,6 @@ export class Sink implements IntakeReader {
       { step: (_, pass) => this.#commit(pass), waitMs: (_, pass) => pass.indexMs || null },
       { step: () => intake.pullIfRoom() },
     ];
-  }
-
-  /** Without priorities, the task of a new event would start last anyway. */
-  #newResumeHold(tasks: Tasks): ResumeHold | null {
-    if (!this.#options.handler.priorities) return null;
-    const isCaughtUp = async (): Promise<boolean> => {
-      if (this.inFlight > 0) return false;
-      const lag = (await this.lag()) ?? 0;
-      return lag <= this.#scheduler.creditsAside && this.inFlight === 0;
-    };
-    return new ResumeHold({
-      isPaused: () => this.isPaused || tasks.isPaused,
-      isCaughtUp,
-      onChange: () => this.onChange(),
-    });
   }
 
   #takeDueTasks(now: Instant): void {
