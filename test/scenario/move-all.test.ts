@@ -10,7 +10,7 @@ import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
 import { RecordBatchWriter } from '../../core/events/records/record-batch-writer.ts';
-import { defineGenerator, defineHandler } from '../../core/hooks/index.ts';
+import { defineGenerator, defineHandler, RetryLaterError } from '../../core/hooks/index.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
@@ -332,6 +332,41 @@ t('after --abort, consumers go on with the events that the move has held back', 
   assert.match(await events('move', '--abort'), /^0 /);
   await eventually(() => got.length === 4);
   assert.equal(got.toSorted(), [1, 1, 2, 2]);
+});
+
+t('a held pipeline writes nothing to Kafka after the last copy, so the topics can move there again', async () => {
+  const caller = defineHandler({
+    name: 'caller',
+    tasks: true,
+    create: () => ({
+      handle: () => ({ tasks: { call: { data: null } } }),
+      runTask() {
+        throw new RetryLaterError('not ready', 3_600_000);
+      },
+      onTask() {},
+    }),
+  });
+  flow = { pipelines: [{ name: 'caller', topic: 'orders', handler: { use: caller, threads: 0 } }] };
+  await restart('log');
+  await moveAll('kafka');
+  await restart('kafka');
+  await app.publish('orders', event('ada'));
+  await eventually(() => app.pipelines.status().pipelines[0]?.tasks?.retried === 1);
+  // Otherwise the move would first try to drain it.
+  await app.pipelines.pause('caller');
+  await moveAll('log');
+  await app.stop();
+  // Even a paused pipeline moves its stored backoffs when the clock is set back.
+  const { now } = Date;
+  Date.now = () => now() - 60_000;
+  try {
+    await restart('kafka');
+    await eventually(() => app.pipelines.status().pipelines[0]?.tasks?.waiting === 1);
+    await restart('log');
+  } finally {
+    Date.now = now;
+  }
+  await moveAll('kafka');
 });
 
 t('a key that Kafka has deleted and forgotten does not come back with the move', async () => {

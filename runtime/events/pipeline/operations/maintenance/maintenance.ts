@@ -239,6 +239,7 @@ export class Maintenance {
     await raceAbort(Promise.all(finishing), signal);
     while (this.#running.publishing > 0 || this.#running.lock.hasRedrives)
       await this.#running.services.seams.clock.wait(HOLD_POLL_MS, signal);
+    await raceAbort(Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.hold())), signal);
   }
 
   /** Resumes the pipelines that nobody has paused, and starts the generators from their checkpoints. Idempotent. */
@@ -246,8 +247,10 @@ export class Maintenance {
     if (this.#running.lock.heldFor === null) return;
     await this.#running.lock.run('a move', async () => {
       this.#running.lock.heldFor = null;
-      for (const one of this.#running.all())
+      for (const one of this.#running.all()) {
+        one.stages.sink?.sink.endHold();
         if (!this.#running.services.pauses.has(this.#running.configOf(one.name).storedName)) one.resume();
+      }
       const services = this.#running.nextServices();
       for (const checked of this.#running.checked.pipelines) await this.#lifecycle.startSource(checked, services);
     });

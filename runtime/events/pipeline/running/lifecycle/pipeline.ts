@@ -208,7 +208,7 @@ export class Pipeline {
     return true;
   }
 
-  /** For a paused pipeline: resolves once it writes nothing more. @param late  running tasks are interrupted then */
+  /** For a paused pipeline: resolves once nothing runs any more. @param late  running tasks are interrupted then */
   async untilStill(late: AbortSignal): Promise<void> {
     if (this.#sink !== null) await endTasks(this.#sink, late, 'move');
     await this.#sink?.untilHandlersFinish();

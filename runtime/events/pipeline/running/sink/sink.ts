@@ -713,9 +713,24 @@ export class Sink implements IntakeReader {
     this.#quietWaits -= 1;
   }
 
+  /**
+   * A paused sink still commits: timeouts of requests, for example, or backoffs after a change of the clock. This stops those too,
+   * until `endHold` (E110). Resolves once the last transaction is over, or on closing.
+   */
+  async hold(): Promise<void> {
+    this.#committer.isHeld = true;
+    await this.untilHandlersFinish();
+  }
+
+  endHold(): void {
+    this.#committer.isHeld = false;
+    this.onChange();
+  }
+
   /** Resolves once the outcomes, interruptions and retries of tasks are committed, or on closing. */
   async untilTasksAreStored(): Promise<void> {
-    await this.#until(() => !this.tasks?.outcomes.held && !this.tasks?.attempts.hasUpdates(() => true));
+    const isStored = (): boolean => !this.tasks?.outcomes.held && !this.tasks?.attempts.hasUpdates(() => true);
+    await this.#until(() => this.#committer.isHeld || isStored());
   }
 
   /** Resolves once no task is running, or on closing. */
@@ -864,10 +879,9 @@ export class Sink implements IntakeReader {
   }
 
   get #isQuiet(): boolean {
-    return (
-      !this.#isAttached ||
-      (this.unfinished === 0 && this.#committer.isIdle && this.#tick !== 'running' && this.tasks?.isQuiet !== false)
-    );
+    if (!this.#isAttached) return true;
+    if (!this.#committer.isIdle) return false;
+    return this.#committer.isHeld || (this.unfinished === 0 && this.#tick !== 'running' && this.tasks?.isQuiet !== false);
   }
 
   /** Whether slots are idle because a few keys, or failing ones, hold all the credits. */
