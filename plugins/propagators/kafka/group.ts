@@ -141,11 +141,25 @@ class GroupSupply {
     await Promise.all([this.#read(), this.#keepTelling(), this.#keepWaking()]);
   }
 
-  /** The group learns of it at a join. That keeps the client, so that a stop in the middle of it can still leave the group. */
+  /** The group learns of it at a join. */
   async #giveWay(): Promise<void> {
     this.#givesWay = true;
     await this.#joining;
-    await this.#consumer?.joinGroup({}).catch(() => this.#join('same member'));
+    await this.#rejoin();
+  }
+
+  /**
+   * Keeps the client, so that a stop in the middle of it can still leave the group. But a client whose join has failed sends no more
+   * heartbeats, so a new one takes over then. Never rejects.
+   */
+  async #rejoin(): Promise<void> {
+    const consumer = this.#consumer;
+    await consumer?.joinGroup({}).catch(() => this.#replace(consumer));
+  }
+
+  /** Joins with a new client, unless that has been done. Never rejects. */
+  async #replace(consumer: Consumer): Promise<void> {
+    if (this.#consumer === consumer) await this.#join('same member').catch((error: unknown) => this.#onFailure(error));
   }
 
   /** Retries until the member leaves the group. */
@@ -274,9 +288,7 @@ class GroupSupply {
       this.#admitted ??= this.#admit();
       this.#admitted.then(() => this.member.assign(this.#assigned)).catch((error: unknown) => this.#onFailure(error));
     });
-    const joinAgain = (): void => {
-      if (this.#consumer === consumer) this.#join('same member').catch((error: unknown) => this.#onFailure(error));
-    };
+    const joinAgain = (): void => void this.#replace(consumer);
     consumer.on('error', joinAgain);
     // Version 1 of the client sends no more heartbeats after one has failed, whatever the error.
     consumer.on('consumer:heartbeat:error', joinAgain);
@@ -356,7 +368,7 @@ class GroupSupply {
       await this.#cluster.call('LeaveGroup', coordinator, [groupId, members]).catch(() => {});
     } else if (state !== 'PreparingRebalance') return;
     // Kafka waits for all members before it assigns the partitions, and would notify this one only with its next heartbeat.
-    if (this.#consumer === consumer && this.#joining === null) await consumer.joinGroup({});
+    if (this.#consumer === consumer && this.#joining === null) await this.#rejoin();
   }
 
   async #commit(offsets: ReadonlyMap<number, number>): Promise<void> {
