@@ -387,7 +387,7 @@ t('a key that Kafka has deleted and forgotten does not come back with the move',
 });
 
 /** Its pipeline is paused by hand, so a move does not drain it. */
-async function startSlowEvent(): Promise<{ finish(): void }> {
+async function startSlowEvent(side: Side = 'log'): Promise<{ finish(): void }> {
   let finish = (): void => {};
   const finished = new Promise<void>((resolve) => (finish = resolve));
   const slow = defineHandler({
@@ -403,6 +403,7 @@ async function startSlowEvent(): Promise<{ finish(): void }> {
   const handler = { use: slow, threads: 0, timeoutMs: 120_000, stopTimeoutMs: 120_000 };
   flow = { pipelines: [{ name: 'slow', topic: 'orders', handler }] };
   await restart('log');
+  if (side === 'kafka') await moveAll(side).then(() => restart(side));
   await app.publish('orders', event('ada'));
   await eventually(() => calls.length === 1);
   await app.pipelines.pause('slow');
@@ -445,6 +446,33 @@ t('a command that is interrupted while it waits for a running event can be abort
   assert.is(app.pipelines.status().pipelines[0]?.state, 'paused');
   await app.pipelines.resume('slow');
   await eventually(() => calls.length === 2);
+});
+
+t('a move back fails if a topic grows meanwhile, and the next one has the new partitions', async () => {
+  const slow = await startSlowEvent('kafka');
+  const moved = events('move', '--all', '--from', `kafka://${broker}`);
+  await eventually(() => app.pipelines.heldFor !== null);
+  await (await cluster.eventLog()).growTopic('orders', 20);
+  await cluster.publish('orders', event('bob'));
+  slow.finish();
+  assert.match(await moved, /^1 .*topic orders.* has grown to 20 partitions during the move: run events move --abort/s);
+  assert.match(await events('move', '--abort'), /^0 /);
+  await moveAll('log');
+  await restart('log');
+  await app.pipelines.resume('slow');
+  await eventually(() => calls.length === 2);
+  assert.equal(calls, ['ada', 'bob']);
+});
+
+t('a move to Kafka fails if a topic grows meanwhile', async () => {
+  const slow = await startSlowEvent();
+  const log = await app.eventLog();
+  await log.openTopic('spare', { partitions: 1 });
+  const moved = events('move', '--all', '--to', `kafka://${broker}`);
+  await eventually(() => app.pipelines.heldFor !== null);
+  await log.growTopic('spare', 3);
+  slow.finish();
+  assert.match(await moved, /^1 .*topic spare has grown to 3 partitions during the move/s);
 });
 
 t('if one topic would be refused, none is written and nothing pauses', async () => {

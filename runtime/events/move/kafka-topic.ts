@@ -186,6 +186,13 @@ export class KafkaTopic implements MoveSide {
     this.#admin.clearMetadata();
   }
 
+  async countPartitions(): Promise<number> {
+    const { topics } = await this.#patiently(() =>
+      this.#admin.metadata({ topics: [this.topicThere], forceUpdate: true }),
+    );
+    return topics.get(this.topicThere)?.partitionsCount ?? 0;
+  }
+
   async hasOpenTransaction(): Promise<boolean> {
     const written = await this.#offsetsAt(LATEST, READ_UNCOMMITTED);
     return (await this.#offsetsAt(LATEST)).some((decided, partition) => decided < (written[partition] ?? 0));

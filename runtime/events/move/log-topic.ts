@@ -32,6 +32,10 @@ export class LogTopic implements MoveSide {
     this.settings = topic.settings;
   }
 
+  async countPartitions(): Promise<number> {
+    return this.#topic.partitions.length;
+  }
+
   async ends(): Promise<readonly number[]> {
     return await Promise.all(this.#topic.partitions.map(async (one) => (await one.visibleEnd()) ?? one.highWater));
   }

@@ -15,6 +15,8 @@ export interface MoveSide {
   /** The topic's id on this side. */
   readonly id: string;
   readonly settings: Deletion & { readonly partitions: number };
+  /** Now. `settings` has the count at the start of the move. */
+  countPartitions(): Promise<number>;
   /** By partition, the offset after the last record, now. */
   ends(): Promise<readonly number[]>;
   /** The offset below which it has deleted all records, now. */

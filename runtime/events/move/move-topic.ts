@@ -94,7 +94,7 @@ export class TopicCopy {
 
   /** Call it again to copy what has arrived since. @throws Error where the copy is not what the source is, with the place */
   async *copy(): AsyncGenerator<MoveProgress> {
-    const ends = await this.#options.source.ends();
+    const ends = await this.#sourceEnds();
     this.#copied += yield* copyRecords(this.#options, this.#places, ends);
     this.#places = ends.map((end, partition) => Math.max(end, this.#places[partition] ?? 0));
     yield* this.#compare();
@@ -102,7 +102,17 @@ export class TopicCopy {
 
   /** How many offsets have arrived since the last copy. */
   async behind(): Promise<number> {
-    return sum(await this.#options.source.ends()) - sum(this.#places);
+    return sum(await this.#sourceEnds()) - sum(this.#places);
+  }
+
+  /** @throws Error once the source has partitions that the target lacks */
+  async #sourceEnds(): Promise<readonly number[]> {
+    const { source } = this.#options;
+    const ends = await source.ends();
+    const count = await source.countPartitions();
+    if (count <= this.#places.length) return ends;
+    const remedy = 'run events move --abort, and start again';
+    throw new Error(`${source.name} has grown to ${count} partitions during the move: ${remedy}`);
   }
 
   /**

@@ -49,8 +49,8 @@ const REFUSALS: readonly Refusal[] = [
   },
   { of: /^events move --all --to/, says: /delete it there/, when: hasErased },
   {
-    of: /^events move --all --to/,
-    says: /partitions, and .* keys would change theirs/,
+    of: /^events move --all/,
+    says: /partitions, and .* keys would change theirs|has grown to \d+ partitions during the move/,
     when: ({ hasGrown }) => hasGrown,
   },
 ];
