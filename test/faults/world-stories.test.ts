@@ -81,6 +81,22 @@ t('a call that outlasts a handover holds its key, although the clocks differ by 
   assert.match(lines.join('\n'), /events wait for 1 aborted call/);
 });
 
+t('a stop warns of a call that ignores its signal, because the next process does not wait for it', async () => {
+  const steps: Step[] = [
+    {
+      kind: 'publish',
+      afterMs: 1000,
+      args: { pipeline: 'ledger', key: 'dee', waitMs: 12_000, mishap: 'none', via: 0 },
+    },
+    { kind: 'deploy', afterMs: 500, args: {} },
+  ];
+  const lines: string[] = [];
+  const mix = { site: 'log', kinds: ['publish'], settings: 37 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /1 calls have not ended on their aborted signal/);
+});
+
 t('of two commands that grow one topic on Kafka at once, one says that the other came first', async () => {
   const steps = Array.from(
     { length: 4 },
@@ -102,6 +118,25 @@ t('a cancel that a web process stores under a new name reaches a worker with the
   assert.is(failure?.message, undefined);
   assert.match(lines.join('\n'), /stores events until a worker joins.*acknowledged: cancel/s);
 });
+
+for (const [afterMs, outcome, warns] of [
+  [60_000, 'repeats the handled events of its key', false],
+  [100, 'says that it does not repeat them', true],
+] as const)
+  t(`a seek ${afterMs} ms after a cancel ${outcome}`, async () => {
+    const event = { pipeline: 'ledger', key: 'dee', mishap: 'none', via: 0 };
+    const steps: Step[] = [
+      { kind: 'publish', afterMs: 1000, args: { ...event, waitMs: 0 } },
+      { kind: 'publish', afterMs: 5000, args: { ...event, waitMs: 3000 } },
+      { kind: 'cancel', afterMs: 1000, args: { pipeline: 'ledger', ago: 0, isOneEvent: false, via: 0 } },
+      { kind: 'seek', afterMs, args: { pipeline: 'ledger', to: 'start', via: 0 } },
+    ];
+    const lines: string[] = [];
+    const mix = { site: 'log', kinds: ['publish'], settings: 1 };
+    const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+    assert.is(failure?.message, undefined);
+    assert.is(/a cancel still covers the earlier events of key "dee"/.test(lines.join('\n')), warns);
+  });
 
 // A step that does nothing passes a seed too.
 t('without faults, each operation on the installation takes effect', async () => {

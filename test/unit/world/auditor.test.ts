@@ -48,7 +48,7 @@ class Script {
   readonly jumps: History['jumps'][number][] = [];
   readonly trimmedSince = Infinity;
   readonly growths = [];
-  readonly gaps: History['gaps'][number][] = [];
+  readonly warnings: History['warnings'][number][] = [];
   readonly onKafkaSince = Infinity;
   hasSchedule = false;
   hasConsumer = false;
@@ -62,6 +62,10 @@ class Script {
 
   call<Name extends keyof Calls>(name: Name, given: Calls[Name][0], more: Partial<Call<Name>> = {}): void {
     this.calls.push({ name, given, pipeline: 'ledger', key, outcome: 'acknowledged', ...this.next(), ...more });
+  }
+
+  warn(text: string): void {
+    this.warnings.push({ at: this.next().began, process: 1, text });
   }
 
   post(ids: string, more: Partial<Posting> = {}): void {
@@ -163,7 +167,7 @@ const CASES: Record<string, Record<string, Case>> = {
     },
     'a loss by retention, of which only a consumer was told'(s, isBroken) {
       s.post('a');
-      s.gaps.push({ at: s.next().began, isOfConsumer: isBroken });
+      s.warn(`${isBroken ? 'group books: ' : ''}events of ledger were removed before they were read`);
       s.restWith('');
     },
     'a delayed event that a seek back has cleared'(s, isBroken) {
@@ -245,6 +249,16 @@ const CASES: Record<string, Record<string, Case>> = {
       s.read('a');
       s.call('seek', { to: 'start' });
       s.restWith(isBroken ? 'a' : 'a a');
+    },
+    'a cancel that silently outlasts the seek'(s, isBroken) {
+      s.post('a');
+      s.work('a', 'handle');
+      s.next(10_000);
+      s.call('drop', { id: undefined });
+      s.read('a');
+      s.call('seek', { to: 'start' });
+      if (!isBroken) s.warn('a cancel still covers the earlier events of key "acme/ada"');
+      s.restWith('a');
     },
   },
   'an emitted event arrives once, and in order': {
@@ -560,7 +574,8 @@ const CASES: Record<string, Record<string, Case>> = {
   },
   'a key runs in one process at a time': {
     'a call that outlasts a handover'(s, isBroken) {
-      s.work('a', 'handle', { ended: 100, how: isBroken ? 'returned' : 'killed' });
+      s.work('a', 'handle', { ended: 100 });
+      if (!isBroken) s.warn('1 calls have not ended on their aborted signal');
       s.work('a', 'handle', { process: 2 });
     },
   },

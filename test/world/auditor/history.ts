@@ -210,8 +210,8 @@ export interface History {
   readonly trimmedSince: number;
   /** When an operator has begun to grow the ledger's topic. */
   readonly growths: readonly number[];
-  /** When the log has warned that retention removed events of the ledger before a group read them. */
-  readonly gaps: readonly { readonly at: number; readonly isOfConsumer: boolean }[];
+  /** The log's warnings. Some promises have an exception, but only if the product says so. */
+  readonly warnings: readonly { readonly at: number; readonly process: number; readonly text: string }[];
   /** Since when the topics are on Kafka. */
   readonly onKafkaSince: number;
   readonly hasSchedule: boolean;
@@ -228,6 +228,8 @@ export const AFTERMATH_MS = 60_000;
 
 /** How many jobs of one tenant run at once in a process, in the pipeline `report`. */
 export const TENANT_SLOTS = 1;
+
+const GAP = /ledger.*(were removed before they were read|retention removed offsets)/;
 
 /** Each check yields a sentence for each case that breaks its rule. */
 export type Rules = Readonly<Record<string, (history: History) => Iterable<string>>>;
@@ -278,8 +280,12 @@ export function jumpedIn({ jumps, isAlone }: History, { began, ended }: Span): n
 }
 
 /** Whether retention may have removed the event unread. The log has to say so. */
-export function mayHaveExpired({ gaps }: History, post: Span, read: Span, isOfConsumer: boolean): boolean {
-  return gaps.some((gap) => gap.isOfConsumer === isOfConsumer && mayBeBetween(post, at(gap.at), read));
+export function mayHaveExpired(history: History, post: Span, read: Span, isOfConsumer: boolean): boolean {
+  return warningsIn(history, between(post, read), GAP).some(({ text }) => text.includes('books') === isOfConsumer);
+}
+
+export function warningsIn({ warnings }: History, span: Span, says: RegExp): History['warnings'] {
+  return warnings.filter((one) => overlap(at(one.at), span) && says.test(one.text));
 }
 
 export function isLasting({ mishap }: Pick<Work, 'mishap'>): boolean {

@@ -22,6 +22,7 @@ import {
   type Span,
   type Survey,
   timeOf,
+  warningsIn,
 } from './history.ts';
 
 const pipeline = 'ledger';
@@ -221,6 +222,8 @@ export const LEDGER_RULES: Rules = {
     if (history.trimmedSince < Infinity) return;
     for (const seek of acknowledged(history, 'seek').filter(({ given }) => given.to === 'start'))
       for (const final of finalReadsOf(history)) {
+        const isCancelled = possible(history, 'drop', { pipeline, key: final.key }).length > 0;
+        if (isCancelled && warningsIn(history, between(seek, final), /a cancel still covers/).length > 0) continue;
         const before = readsOf(history).findLast((read) => read.key === final.key && isBefore(read, seek));
         for (const post of ackedPostsOf(history, final.key)) {
           const { id } = post.given;

@@ -15,6 +15,7 @@ import {
   type Rules,
   type Span,
   timeOf,
+  warningsIn,
 } from './history.ts';
 import { finalReadsOf, postsOf, replaysOf } from './ledger.ts';
 import { startOf } from './runs.ts';
@@ -135,8 +136,9 @@ export const RESTART_RULES: Rules = {
     const calls = history.attempts.filter(({ part }) => part !== 'consume');
     for (const old of calls) {
       const life = history.lives[old.process - 1] ?? { began: 0, ended: 0 };
-      // A process that is about to end no longer holds its keys.
-      const ended = old.how === 'killed' ? life.ended : old.ended;
+      // A stop gives up on a call that ignores its signal.
+      const givenUp = warningsIn(history, old, /calls have not ended/).find(({ process }) => process === old.process);
+      const ended = givenUp?.at ?? old.ended;
       const since = { began: Math.max(life.began, old.began - SESSION_MS), ended };
       if (outagesOf(history).some((outage) => overlap(outage, since))) continue;
       for (const one of calls.filter((call) => call.process !== old.process && queueOf(call) === queueOf(old)))

@@ -20,7 +20,6 @@ const EVENTS: readonly (keyof Calls)[] = ['post', 'start', 'approve', 'cancel', 
 /** The next process finishes an erase, and handles a stored retry. */
 const OUTLIVE_A_CRASH: readonly (keyof Calls)[] = ['erase', 'retry'];
 const TRY_EVERY_MS = 1000;
-const GAP = /ledger.*(were removed before they were read|retention removed offsets)/;
 
 export interface Request<Name extends keyof Calls> extends Target {
   readonly name: Name;
@@ -44,7 +43,7 @@ export class Recorder {
   readonly #restores: History['restores'][number][] = [];
   readonly #since = { trimmedSince: Infinity, onKafkaSince: Infinity };
   readonly #jumps: History['jumps'][number][] = [];
-  readonly #gaps: History['gaps'][number][] = [];
+  readonly #warnings: History['warnings'][number][] = [];
   readonly #growths: number[] = [];
   #lastStamp = 0;
   #ids = 0;
@@ -71,7 +70,7 @@ export class Recorder {
       isAlone: this.world.site.services.length === 1,
       restores: this.#restores,
       jumps: this.#jumps,
-      gaps: this.#gaps,
+      warnings: this.#warnings,
       growths: this.#growths,
       hasSchedule: kinds.includes('schedule'),
       hasConsumer: kinds.includes('consume'),
@@ -117,8 +116,10 @@ export class Recorder {
       }
       case 'ended':
         return void (news.how === 'killed' && this.#troubles.push({ kind: 'kill', began: now, ended: now }));
-      case 'log':
-        return void (GAP.test(news.text) && this.#gaps.push({ at: now, isOfConsumer: news.text.includes('books') }));
+      case 'log': {
+        const process = [...this.#lives.keys()].indexOf(news.running) + 1;
+        return void (news.level === 'warn' && this.#warnings.push({ at: now, process, text: news.text }));
+      }
       case 'clock':
         return void this.#jumps.push({ at: now, byMs: news.byMs });
       case 'backup-begins':

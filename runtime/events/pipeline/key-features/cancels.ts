@@ -37,7 +37,7 @@ const NEVER_MS = 253_402_300_799_999;
 export type TopicEnds = Pick<CancelMark, 'topicId' | 'ends'>;
 
 interface CancelsOptions {
-  readonly intake: PartitionView & Pick<Intake, 'pipeline' | 'scheduler' | 'store' | 'feed' | 'isUpToDate'>;
+  readonly intake: PartitionView & Pick<Intake, 'pipeline' | 'scheduler' | 'store' | 'feed' | 'isUpToDate' | 'loads'>;
   readonly runner: Pick<HandlerRunner, 'unit' | 'recall' | 'abort'>;
   readonly commits: Commits;
   readonly seams: Seams;
@@ -48,6 +48,10 @@ interface CancelsOptions {
 export class Cancels {
   readonly #options: CancelsOptions;
   #sweepAtMs = 0;
+  /** Whether something has changed since the last sweep. */
+  #owesSweep = false;
+  /** `intake.loads` at the last step. */
+  #loads = 0;
 
   constructor(options: CancelsOptions) {
     this.#options = options;
@@ -127,9 +131,28 @@ export class Cancels {
 
   /** Call it regularly: it removes the marks that can cover nothing any more. */
   step({ elapsedMs }: Instant): void {
-    if (this.#options.intake.scheduler.marks.size === 0 || elapsedMs < this.#sweepAtMs) return;
+    const { scheduler, loads } = this.#options.intake;
+    if (this.#loads !== loads) this.#warnOfSeek();
+    this.#loads = loads;
+    this.#owesSweep = scheduler.marks.size > 0 && elapsedMs < this.#sweepAtMs;
+    if (scheduler.marks.size === 0 || this.#owesSweep) return;
     this.#sweepAtMs = elapsedMs + SWEEP_MS;
     this.#sweep().catch(() => {}); // a partition has moved or is unavailable, so the next sweep does it
+  }
+
+  /** A pipeline that falls idle sweeps once more. Otherwise a seek, days later, would still meet the mark. */
+  waitMs({ elapsedMs }: Instant): number | null {
+    return this.#owesSweep ? this.#sweepAtMs - elapsedMs : null;
+  }
+
+  /** A mark does not know which of its events were handled before it. */
+  #warnOfSeek(): void {
+    const { intake, seams } = this.#options;
+    const marks = intake.scheduler.marks.all();
+    if (marks.length === 0 || !this.#partitions.some((one) => intake.subscription.seekOf(one) > 0)) return;
+    const keys = [...new Set(marks.map(({ key }) => JSON.stringify(key)))];
+    const which = keys.length === 1 ? `key ${keys[0]}` : `${keys.length} keys, such as ${keys[0]}`;
+    seams.log.warn(`a cancel still covers the earlier events of ${which}, so a seek does not repeat them`);
   }
 
   async #sweep(): Promise<void> {

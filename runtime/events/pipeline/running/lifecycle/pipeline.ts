@@ -89,6 +89,9 @@ const NO_SINK: SinkStatus = Object.freeze({
 const ABORTED_MS = 500;
 /** How long a stop waits for its last commit at an external broker. */
 const BROKER_COMMIT_MS = 5000;
+/** A stop has to end, so it cannot wait for them as a handover does (E351). */
+const STILL_RUNNING =
+  'On the main thread they keep running, and the next process may start their keys meanwhile. End this process, and let your handler follow its signal';
 
 export class Pipeline {
   readonly name: string;
@@ -328,6 +331,8 @@ export class Pipeline {
       const fate = this.keepsBacklog ? 'they run again after the next start' : 'they are lost';
       if (unfinished > 0)
         this.#log.warn(`${unfinished} events did not finish within ${boundMs} ms (stopTimeoutMs): ${fate}`);
+      if (sink.calls > 0)
+        this.#log.warn(`${sink.calls} calls have not ended on their aborted signal. ${STILL_RUNNING}`);
     }
     // Without these commits, the next process would take this stop for a crash.
     const recorded = Promise.all([sink.intake.guard?.onCleanStop(), sink.untilTasksAreStored()]);

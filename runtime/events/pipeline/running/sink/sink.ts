@@ -353,6 +353,11 @@ export class Sink implements IntakeReader {
     return this.#scheduler.out;
   }
 
+  /** The running calls of its handler and its tasks. */
+  get calls(): number {
+    return this.#options.runner.load.running + (this.tasks?.attempts.size ?? 0);
+  }
+
   get parkedKeys(): readonly ParkedKey[] {
     this.intake.dropReassigned();
     return this.#scheduler.parkedKeys;
@@ -881,7 +886,9 @@ export class Sink implements IntakeReader {
   get #isQuiet(): boolean {
     if (!this.#isAttached) return true;
     if (!this.#committer.isIdle) return false;
-    return this.#committer.isHeld || (this.unfinished === 0 && this.#tick !== 'running' && this.tasks?.isQuiet !== false);
+    return (
+      this.#committer.isHeld || (this.unfinished === 0 && this.#tick !== 'running' && this.tasks?.isQuiet !== false)
+    );
   }
 
   /** Whether slots are idle because a few keys, or failing ones, hold all the credits. */
