@@ -185,6 +185,9 @@ t('a topic does not grow while the other process has unread events whose keys wo
   const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
   const grow = () => page(new Request('http://localhost/api/events.grow', init));
   const partitionkey = keyIn((await ownersOf('plain')).indexOf('b'), 'unread');
+  const reading = b.consume('plain', { group: 'books' }, () => lines.push('books has begun')).subscribe();
+  await eventually(() => lines.includes('books has begun'), PATIENCE);
+  reading.unsubscribe();
   await b.pause('plain');
   // It ends the pull that began before the pause.
   await a.publish('plain', { type: 'visit', partitionkey });
@@ -197,6 +200,8 @@ t('a topic does not grow while the other process has unread events whose keys wo
   await b.resume('plain');
   await visit('plain', partitionkey);
   await eventually(async () => (await grow()).ok, PATIENCE);
+  const warned = lines.flatMap((line) => /group (\S+) had unread events when topic plain grew/.exec(line)?.[1] ?? []);
+  assert.equal(warned, ['books']);
 });
 
 t.run();

@@ -475,6 +475,21 @@ t('a move to Kafka fails if a topic grows meanwhile', async () => {
   assert.match(await moved, /^1 .*topic spare has grown to 3 partitions during the move/s);
 });
 
+t('a move names a group that has lost events to retention, because it finds no gap in the copy', async () => {
+  flow = { topics: { orders: { partitions: 1 } }, pipelines: [COUNTER] };
+  await restart('log');
+  await count('ada', 1);
+  await app.pipelines.pause('counter');
+  await app.publish('orders', [event('bob'), event('cy')]);
+  const client = await KafkaClient.connect(`127.0.0.1:${ownPort}`);
+  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: -1 }] }];
+  await client.ask(apis.deleteRecords, 2, { topics, timeoutMs: 30_000 }).finally(() => client.close());
+  assert.match(
+    await moveAll('kafka'),
+    /^orders: retention has removed up to \d+ events before group counter read them$/m,
+  );
+});
+
 t('if one topic would be refused, none is written and nothing pauses', async () => {
   flow = { ...flow, topics: { a: {}, orders: { partitions: 1 } } };
   await restart('log');

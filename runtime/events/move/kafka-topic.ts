@@ -8,7 +8,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Admin, fetchV17, Producer, RecordsBatch } from '@platformatic/kafka';
-import { encodeOffset, parseOffset } from '../../../core/events/groups/group-state.ts';
+import { encodeOffset } from '../../../core/events/groups/group-state.ts';
 import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type RecordAtOffset } from '../../../core/events/move/moved-records.ts';
@@ -18,6 +18,7 @@ import type { FetchResponse } from '../../../plugins/propagators/kafka/client.ts
 import type { EventZnodes } from '../shared/event-znodes.ts';
 import { decompressForeign, FOREIGN_BYTES_MAX } from '../storage/records/batch-compression.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
+import { placesInZnodes } from '../topics/groups/broker-places.ts';
 import type { KafkaAddress } from './kafka-address.ts';
 import { type CopiedRecords, HAS_MEMBERS, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
 
@@ -544,28 +545,4 @@ function markerOf({ attributes, records }: RecordsBatch): 'commit' | 'abort' | n
 function limitIn(text: string | undefined): number | null {
   const value = Number(text ?? -1);
   return value < 0 ? null : value;
-}
-
-/**
- * The offsets of our own groups in an external topic, by group and partition. They are stored in znodes
- * (`BrokerGroups`); the broker's copy may be slightly older.
- * @param broker  as the propagator names the topic's data
- */
-export async function placesInZnodes(
-  znodes: EventZnodes,
-  { broker, topic }: { readonly broker: string; readonly topic: string },
-): Promise<ReadonlyMap<string, ReadonlyMap<number, GroupPosition>>> {
-  const groups = await znodes.children(brokerGroupsPath(broker));
-  const places = await Promise.all(
-    groups.map(async (group) => {
-      const path = `${brokerGroupsPath(broker)}/${group}/${topic}`;
-      const partitions = await znodes.children(path);
-      const found = await znodes.readMany(partitions.map((partition) => `${path}/${partition}`));
-      const offsets = found.flatMap((znode, index) =>
-        znode === null ? [] : [[Number(partitions[index]), parseOffset(path, znode.data)] as const],
-      );
-      return [group, new Map(offsets)] as const;
-    }),
-  );
-  return new Map(places);
 }

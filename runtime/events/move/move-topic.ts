@@ -57,6 +57,8 @@ interface GroupOutcome {
   readonly group: string;
   /** Why its offsets there stay as they are; null: it continues at the same record. */
   readonly problem: string | null;
+  /** How many offsets retention has removed before the group read them. Absent if there are none. */
+  readonly missed?: number;
 }
 
 interface CopyOptions extends ComparedSides {
@@ -126,7 +128,8 @@ export class TopicCopy {
     for (const one of await source.groups()) {
       const { group } = one;
       const positions = await this.#positionsOf(one, known.get(group));
-      outcomes.push({ group, problem: await target.setOffsets({ group, positions }) });
+      const missed = await this.#missedBy(one);
+      outcomes.push({ group, problem: await target.setOffsets({ group, positions }), ...(missed > 0 && { missed }) });
     }
     const partitions = this.#partitions;
     const erasedThere = sum(partitions.map((one) => one.erasedThere));
@@ -154,6 +157,13 @@ export class TopicCopy {
       for await (const _ of comparison.compare(end))
         yield { type: 'progress', step: 'compared', done: sum(this.#partitions.map(({ events }) => events)), of };
     }
+  }
+
+  /** The group would have warned of them at its next read, but the copy shows no gap. */
+  async #missedBy({ positions }: MovedGroup): Promise<number> {
+    const { source } = this.#options;
+    const gaps = positions.map(async (one, partition) => (one ? (await source.startOf(partition)) - one.offset : 0));
+    return sum((await Promise.all(gaps)).filter((gap) => gap > 0));
   }
 
   /** Null where the target has nothing to learn. */

@@ -96,6 +96,7 @@ function allLines(
     ...groups.flatMap(({ group, problem }) =>
       problem === null ? [] : `${topic}: group ${group} has not moved: ${problem}`,
     ),
+    ...missedLines(groups).map((line) => `${topic}: ${line}`),
     ...(deletedThere === 0 ? [] : [`${topic}: the settings of the copy have deleted ${deletedThere} events`]),
     ...(erasedThere === undefined ? [] : [`${topic}: ${erasedLine(erasedThere)}`]),
     ...(isConfigured
@@ -151,9 +152,16 @@ function reportLines(report: FinishedMove): string[] {
     ...groups.map(({ group, problem }) => {
       return problem === null ? `group ${group} continues there` : `group ${group} is unchanged there: ${problem}`;
     }),
+    ...missedLines(groups),
     ...(report.keepHandledMs === undefined ? [] : [KEEPS_HANDLED]),
     ...stateTopics.map((name) => `also move ${name}, or its pipeline loses its state and waiting events`),
   ];
+}
+
+function missedLines(groups: FinishedMove['groups']): string[] {
+  return groups.flatMap(({ group, missed }) =>
+    missed === undefined ? [] : `retention has removed up to ${missed} events before group ${group} read them`,
+  );
 }
 
 function nextStep(

@@ -1,15 +1,15 @@
-/** A move finds how far our own groups have come in topics elsewhere. */
+/** The znodes show how far our own groups have come in external topics. */
 
-import { encodeOffset } from '../../../../../core/events/groups/group-state.ts';
-import { MapZnodes } from '../../../../../runtime/app/testing.ts';
-import { placesInZnodes } from '../../../../../runtime/events/move/kafka-topic.ts';
-import { EventZnodes } from '../../../../../runtime/events/shared/event-znodes.ts';
-import { SYSTEM_SEAMS } from '../../../../../runtime/events/shared/seams.ts';
-import { brokerGroupsPath } from '../../../../../runtime/events/topics/groups/broker-member.ts';
-import { withChildren } from '../../../../support/map-tree.ts';
-import { assert, suite } from '../../../../support/suite.ts';
+import { encodeOffset } from '../../../../../../core/events/groups/group-state.ts';
+import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
+import { EventZnodes } from '../../../../../../runtime/events/shared/event-znodes.ts';
+import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
+import { brokerGroupsPath } from '../../../../../../runtime/events/topics/groups/broker-member.ts';
+import { placesInZnodes } from '../../../../../../runtime/events/topics/groups/broker-places.ts';
+import { withChildren } from '../../../../../support/map-tree.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
 
-const t = suite('runtime/events/move/kafka-topic');
+const t = suite('runtime/events/topics/groups/broker-places');
 
 t('offsets are found by group and partition, for the topic in its present life alone', async () => {
   const store = new MapZnodes();
