@@ -13,12 +13,14 @@ import {
   type RecordsBatch,
   ResponseError,
 } from '@platformatic/kafka';
-import { eventOfRecord, type ReadEvents, type TopicPlace } from 'threadkeeper/plugin';
+import { type CloudEvent, eventOfRecord, type ReadEvents, type TopicPlace } from 'threadkeeper/plugin';
 import { type Call, type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
 import { DECODED_BYTES_MAX, type FetchResponse, recordBytes, type Unpacking, unpackBatches } from './fetch-response.ts';
 
 /** The last header of what `events move` has copied. It belongs to the move, not to the record. */
 const MOVED_FROM = 'threadkeeper-offset';
+/** The events that had that header. */
+export const MOVED_EVENTS = new WeakSet<CloudEvent>();
 const LOG_APPEND_TIME = 1 << 3;
 const TRANSACTIONAL = 1 << 4;
 const CONTROL = 1 << 5;
@@ -144,8 +146,10 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
       const isAppendTime = (batch.attributes & LOG_APPEND_TIME) !== 0;
       const timeMs = Number(isAppendTime ? batch.maxTimestamp : batch.firstTimestamp + timestampDelta);
       const named = headers.map(([name, text]) => [String(name ?? ''), text] as const);
-      if (named.at(-1)?.[0] === MOVED_FROM) named.pop();
+      const isMoved = named.at(-1)?.[0] === MOVED_FROM;
+      if (isMoved) named.pop();
       const event = eventOfRecord({ key, value, headers: named }, { topic, partition, offset, timeMs });
+      if (isMoved) MOVED_EVENTS.add(event);
       return [{ offset, event, timeMs, bytes: recordBytes(record) }];
     });
   });

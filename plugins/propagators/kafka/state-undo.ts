@@ -11,6 +11,7 @@ import { randomUUID } from 'node:crypto';
 import type { CloudEvent, Restore, TransactionPart, ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
 import { type KafkaCluster, KafkaRefusal } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
+import { MOVED_EVENTS } from './reading.ts';
 import type { KafkaTransactions } from './transactions.ts';
 
 const STAMP = 'threadkeeper.commit';
@@ -127,8 +128,12 @@ export class StateUndo {
     const types = new Map<string, string>();
     let first: CloudEvent | null = null;
     let hasStamp = false;
-    const isLater = ({ type, time = '' }: CloudEvent): boolean =>
-      known === null ? Date.parse(time) > backupMs && Date.parse(time) < restoredMs : type === STAMP;
+    const isLater = (event: CloudEvent): boolean => {
+      if (known !== null) return event.type === STAMP;
+      const timeMs = Date.parse(event.time ?? '');
+      // A move brings the state together with its offsets, whatever the clock said when that was written.
+      return timeMs > backupMs && timeMs < restoredMs && !MOVED_EVENTS.has(event);
+    };
     for await (const events of this.#options.scan()) {
       for (const event of events) {
         const { id, type, partitionkey } = event;
