@@ -475,20 +475,20 @@ t('a move to Kafka fails if a topic grows meanwhile', async () => {
   assert.match(await moved, /^1 .*topic spare has grown to 3 partitions during the move/s);
 });
 
-t('a move names a group that has lost events to retention, because it finds no gap in the copy', async () => {
-  flow = { topics: { orders: { partitions: 1 } }, pipelines: [COUNTER] };
-  await restart('log');
-  await count('ada', 1);
-  await app.pipelines.pause('counter');
-  await app.publish('orders', [event('bob'), event('cy')]);
-  const client = await KafkaClient.connect(`127.0.0.1:${ownPort}`);
-  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: -1 }] }];
-  await client.ask(apis.deleteRecords, 2, { topics, timeoutMs: 30_000 }).finally(() => client.close());
-  assert.match(
-    await moveAll('kafka'),
-    /^orders: retention has removed up to \d+ events before group counter read them$/m,
-  );
-});
+for (const side of ['log', 'kafka'] as const)
+  t(`a move names a group whose unread events are removed on the side of ${side}`, async () => {
+    flow = { topics: { orders: { partitions: 1, retentionMs: 3_600_000 } }, pipelines: [COUNTER] };
+    await restart('log');
+    await count('ada', 1);
+    await app.pipelines.pause('counter');
+    await app.publish('orders', [event('bob'), event('cy')]);
+    assert.not.match(await moveAll('kafka'), /retention has removed/);
+    await events('move', '--abort');
+    const client = await KafkaClient.connect(side === 'log' ? `127.0.0.1:${ownPort}` : broker);
+    const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 2 }] }];
+    await client.ask(apis.deleteRecords, 2, { topics, timeoutMs: 30_000 }).finally(() => client.close());
+    assert.match(await moveAll('kafka'), /^orders: retention has removed events before group counter read them$/m);
+  });
 
 t('if one topic would be refused, none is written and nothing pauses', async () => {
   flow = { ...flow, topics: { a: {}, orders: { partitions: 1 } } };

@@ -20,7 +20,14 @@ import { decompressForeign, FOREIGN_BYTES_MAX } from '../storage/records/batch-c
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
 import { placesInZnodes } from '../topics/groups/broker-places.ts';
 import type { KafkaAddress } from './kafka-address.ts';
-import { type CopiedRecords, HAS_MEMBERS, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
+import {
+  type CopiedRecords,
+  firstOf,
+  HAS_MEMBERS,
+  type MovedGroup,
+  type MoveSide,
+  type MoveTarget,
+} from './move-sides.ts';
 
 const ORIGIN = 'threadkeeper-offset';
 const FETCH_BYTES = 1 << 20;
@@ -485,7 +492,7 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
     if (last.offset < returned.next) return returned.end;
     const { origin } = last;
     if (origin !== null && origin < from.end) {
-      const [there] = await firstOf(from.source.scan(partition, origin, origin + 1));
+      const there = await firstOf(from.source.scan(partition, origin, origin + 1));
       // The source may have deleted it meanwhile.
       if (there === undefined || isSameRecord(there, last)) return origin + 1;
     }
@@ -498,11 +505,6 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
 function isTooLarge(error: unknown): boolean {
   if (error instanceof AggregateError) return error.errors.some(isTooLarge);
   return isError(error) && 'apiId' in error && error.apiId === 'MESSAGE_TOO_LARGE';
-}
-
-async function firstOf(pieces: AsyncIterable<readonly RecordAtOffset[]>): Promise<readonly RecordAtOffset[]> {
-  for await (const records of pieces) if (records.length > 0) return records;
-  return [];
 }
 
 function messageOf({ offset, timeMs, record: { key, value, headers } }: RecordAtOffset) {

@@ -31,6 +31,12 @@ export interface MoveSide {
   hasMembers(group: string): Promise<boolean>;
 }
 
+/** Ends the scan. */
+export async function firstOf(scan: ReturnType<MoveSide['scan']>): Promise<RecordAtOffset | undefined> {
+  for await (const [first] of scan) if (first !== undefined) return first;
+  return undefined;
+}
+
 /** Why a group is not changed: its members commit their own offsets. */
 export const HAS_MEMBERS = 'it has members there';
 

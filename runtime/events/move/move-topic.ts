@@ -14,7 +14,7 @@ import { recordBytesOf } from '../../../core/events/envelope/passed-record.ts';
 import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 import { type ComparedSides, Comparison } from './comparison.ts';
-import type { CopiedRecords, MovedGroup, MoveTarget } from './move-sides.ts';
+import { type CopiedRecords, firstOf, type MovedGroup, type MoveTarget } from './move-sides.ts';
 
 /** The size limit per partition and transaction, unless a single record is larger. It fits into one Kafka batch. */
 const SLICE_BYTES = 512 << 10;
@@ -57,8 +57,8 @@ interface GroupOutcome {
   readonly group: string;
   /** Why its offsets there stay as they are; null: it continues at the same record. */
   readonly problem: string | null;
-  /** How many offsets retention has removed before the group read them. Absent if there are none. */
-  readonly missed?: number;
+  /** Retention has removed events before the group read them, on either side. */
+  readonly hasMissed?: true;
 }
 
 interface CopyOptions extends ComparedSides {
@@ -128,8 +128,8 @@ export class TopicCopy {
     for (const one of await source.groups()) {
       const { group } = one;
       const positions = await this.#positionsOf(one, known.get(group));
-      const missed = await this.#missedBy(one);
-      outcomes.push({ group, problem: await target.setOffsets({ group, positions }), ...(missed > 0 && { missed }) });
+      const problem = await target.setOffsets({ group, positions });
+      outcomes.push({ group, problem, ...((await this.#hasMissed(one)) && { hasMissed: true }) });
     }
     const partitions = this.#partitions;
     const erasedThere = sum(partitions.map((one) => one.erasedThere));
@@ -159,11 +159,25 @@ export class TopicCopy {
     }
   }
 
-  /** The group would have warned of them at its next read, but the copy shows no gap. */
-  async #missedBy({ positions }: MovedGroup): Promise<number> {
+  /** The group would have warned of that at its next read, but it continues after the gap. */
+  async #hasMissed({ positions }: MovedGroup): Promise<boolean> {
     const { source } = this.#options;
-    const gaps = positions.map(async (one, partition) => (one ? (await source.startOf(partition)) - one.offset : 0));
-    return sum((await Promise.all(gaps)).filter((gap) => gap > 0));
+    for (const [partition, position] of positions.entries()) {
+      if (position === null) continue;
+      if (position.offset < (await source.startOf(partition))) return true;
+      const trimmed = source.scan(partition, position.offset, await this.#firstKept(partition));
+      if ((await firstOf(trimmed)) !== undefined) return true;
+    }
+    return false;
+  }
+
+  /** The source offset at which the copy begins now. Only a copy on Kafka shows that, and any other counts as whole. */
+  async #firstKept(partition: number): Promise<number> {
+    const { target } = this.#options;
+    const [start, end = 0] = [await target.startOf(partition), (await target.ends())[partition]];
+    if (start === 0 || target.settings.cleanup !== 'delete') return 0;
+    const first = await firstOf(target.scan(partition, start, end));
+    return first === undefined ? (this.#places[partition] ?? 0) : (first.origin ?? 0);
   }
 
   /** Null where the target has nothing to learn. */

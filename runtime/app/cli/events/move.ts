@@ -159,8 +159,8 @@ function reportLines(report: FinishedMove): string[] {
 }
 
 function missedLines(groups: FinishedMove['groups']): string[] {
-  return groups.flatMap(({ group, missed }) =>
-    missed === undefined ? [] : `retention has removed up to ${missed} events before group ${group} read them`,
+  return groups.flatMap(({ group, hasMissed }) =>
+    hasMissed ? `retention has removed events before group ${group} read them` : [],
   );
 }
 
