@@ -904,6 +904,7 @@ export class Scheduler {
       this.#joinTimer(own, now);
       hasOwn = true;
     }
+    if (key !== null && this.timers.has(key)) for (const one of this.timers.takeFurther(key)) this.#joinTimer(one, now);
     if (!hasOwn && this.timers.hasReleased) this.#admitTimer(now);
     this.timers.readTo(partition, offset + 1);
   }

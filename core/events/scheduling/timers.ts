@@ -8,7 +8,8 @@
  * After the topic has grown or changed, a key's events arrive in another partition than the one that set its timer. While such a timer
  * is overdue, the timers of its partition wait for both clocks.
  *
- * A key has one pending timer, for the earliest time in its committed record, and only once that is due: the others are in the store. Which of its timers fires, if any, is decided only when
+ * A key has one pending timer, for the earliest time in its committed record, and only once that is due: the others are in the store,
+ * unless an event would overtake them (`takeFurther`). Which of its timers fires, if any, is decided only when
  * it is next in the key's queue (E84). The outcome of a task is a pending timer of its own, which is due when the task ended.
  */
 
@@ -33,6 +34,8 @@ export class PendingTimer extends PendingEvent {
   nextMs: number | null = null;
   /** The partition that has that record now. */
   nextPartition: number;
+  /** While it is in its key's queue: how many firings it has there in all, for the timers that were due by this time. */
+  covered: { readonly firings: number; readonly byMs: number } | null = null;
 
   constructor({ partition, key }: KeyAddress, kind = WORK_KINDS.timer) {
     super(partition, null, kind);
@@ -84,6 +87,8 @@ class PartitionTimers {
 export class Timers {
   /** Where the default partitioner puts the key now; null if that partition is not read here. */
   partitionOfKey: (key: string) => number | null = () => null;
+  /** How many timers in the key's committed record are due by this time. */
+  countDue: (key: string, byMs: number) => number = () => 1;
   readonly #counts: StatusCounts;
   readonly #due: DueQueue<PendingEvent>;
   readonly #byKey = new Map<string, PendingTimer>();
@@ -300,6 +305,20 @@ export class Timers {
     if (timer?.status !== 'overdue') return null;
     const clockMs = Math.max(this.#of(partition).clockMs, this.clockOf(timer.partition));
     return timer.dueMs <= clockMs ? this.#take(timer, this.#of(timer.partition)) : null;
+  }
+
+  /**
+   * A firing stands for one timer, and the key's next one is armed only after it. So an event that joins the queue meanwhile would
+   * overtake the key's other overdue timers.
+   * @returns a firing for each of those, with the status `new`
+   */
+  takeFurther(key: string): PendingTimer[] {
+    const own = this.#byKey.get(key);
+    if (own?.queue == null) return [];
+    const [byMs, before] = [this.clockOf(own.partition), own.covered?.firings ?? 1];
+    if (byMs === own.covered?.byMs) return [];
+    own.covered = { firings: Math.max(before, this.countDue(key, byMs)), byMs };
+    return Array.from({ length: own.covered.firings - before }, () => new PendingTimer(own));
   }
 
   /** Takes a key's due timer without waiting for its partition's clock. Null if an outcome of the key may go first. */

@@ -19,7 +19,7 @@ import { PendingEvent, StatusCounts } from '../../../../../core/events/schedulin
 import type { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
 import type { UnfinishedEvent } from '../../../../../core/events/scheduling/unfinished.ts';
 import { DueCursors } from '../../../../../core/events/state/due-cursors.ts';
-import { dueMsOf } from '../../../../../core/events/state/key-record.ts';
+import { dueMsOf, parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
 import {
   type DueEntry,
   type DueKind,
@@ -101,6 +101,10 @@ export class StoreFeed {
         options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range)),
       );
     this.#cursors = { timer: cursorsOf('timer'), delayed: cursorsOf('delayed'), note: cursorsOf('note') };
+    options.scheduler.timers.countDue = (key, byMs) => {
+      const stored = options.store.mirror.attempt(() => this.#read((records) => records.key(key)));
+      return parseKeyRecord(stored?.text ?? null).timers.filter(({ atMs }) => atMs <= byMs).length;
+    };
     options.store.listen({
       onDue: (kind, home, at, dueMs) => {
         if (options.partitionOf(home) === null) return;
