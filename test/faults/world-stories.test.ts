@@ -138,6 +138,34 @@ for (const [afterMs, outcome, warns] of [
     assert.is(/a cancel still covers the earlier events of key "dee"/.test(lines.join('\n')), warns);
   });
 
+t('all timers of a key that came due in a downtime go before an event that follows the start', async () => {
+  const posting = { pipeline: 'ledger', key: 'dee', waitMs: 400, mishap: 'none', via: 0 };
+  const steps: Step[] = [
+    ...['a', 'b', 'c'].map((name, at) => ({
+      kind: 'timer',
+      afterMs: 500,
+      args: { ...posting, timer: { name, afterMs: 8000 }, isSetAtStart: at === 2 },
+    })),
+    { kind: 'downtime', afterMs: 1000, args: { how: 'stop', downMs: 25_000, byMs: 0 } },
+  ];
+  const lines: string[] = [];
+  const mix = { site: 'log', kinds: ['timer'], settings: 1 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /timer of =w1=.*timer of =w2=.*timer of =w3=.*handle of =w4=/s);
+});
+
+t('a move after a restore keeps the state, even if its times lie after the backup', async () => {
+  const steps: Step[] = [
+    { kind: 'publish', afterMs: 1000, args: { pipeline: 'ledger', key: 'dee', waitMs: 0, mishap: 'none', via: 0 } },
+    { kind: 'downtime', afterMs: 1000, args: { how: 'stop', downMs: 100, byMs: -20_000 } },
+    { kind: 'restore', afterMs: 3000, args: { back: 0, ageMs: 30_000 } },
+    { kind: 'move', afterMs: 0, args: { aborts: false, backAfterMs: null } },
+  ];
+  const { failure } = await play({ seed: 1, mix: { site: 'log', kinds: ['publish'], settings: 1 }, steps });
+  assert.is(failure?.message, undefined);
+});
+
 // A step that does nothing passes a seed too.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [

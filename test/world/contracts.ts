@@ -152,8 +152,10 @@ export type News =
   | { readonly type: 'fault' | 'healed'; readonly kind: string }
   | { readonly type: 'clock'; readonly byMs: number }
   /** A backup has all that was acknowledged before it began, and nothing that was called after it ended. */
-  | { readonly type: 'backup-begins' | 'backup-ends' | 'restored'; readonly backup: number }
-  | { readonly type: 'grown' | 'moved' | 'retention'; readonly topic: string };
+  | { readonly type: 'backup-begins' | 'backup-ends'; readonly backup: number }
+  | { readonly type: 'restored'; readonly backup: number; readonly isAcknowledging: boolean }
+  | { readonly type: 'move-begins' | 'move-ends' | 'move-is-aborted' }
+  | { readonly type: 'grown' | 'retention'; readonly topic: string };
 
 /** One for each play of a story. Steps of work and operations reach their own side of it through `World.auditor`. */
 export interface Auditor {

@@ -1,5 +1,6 @@
 /** Runs the app in one process after another, as a service manager does. */
 
+import { meetsOutage } from './auditor/history.ts';
 import {
   type Auditor,
   type Host,
@@ -12,7 +13,6 @@ import {
   Violation,
   type World,
 } from './contracts.ts';
-import { meetsOutage } from './excuses.ts';
 import type { Computer, Thread } from './machine/contracts.ts';
 
 /** A process that has ended by itself, or could not start, is started again after this time. */
@@ -155,7 +155,7 @@ export class AppService implements Service {
   /** The clock fails the seed with what a task throws. */
   #failWithoutOutage(rule: string, began: number, detail: string): void {
     const { clock, auditor } = this.#parts;
-    if (meetsOutage(auditor(), { began, ended: clock.nowMs })) return;
+    if (meetsOutage(auditor().history, { began, ended: clock.nowMs })) return;
     clock.later(0, () => {
       throw new Violation(rule, detail);
     });

@@ -48,6 +48,7 @@ class Script {
   readonly jumps: History['jumps'][number][] = [];
   readonly trimmedSince = Infinity;
   readonly growths = [];
+  readonly moves = [];
   readonly warnings: History['warnings'][number][] = [];
   readonly onKafkaSince = Infinity;
   hasSchedule = false;
@@ -541,8 +542,10 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'a valid call does not fail with a mistake in the code': {
-    'a TypeError': (s, isBroken) =>
-      s.call('redrive', {}, { outcome: 'unknown', error: isBroken ? 'TypeError' : 'Error' }),
+    'a TypeError': (s, isBroken) => {
+      s.troubles.push({ began: 0, ended: 9 });
+      s.call('redrive', {}, { outcome: 'unknown', rejection: { error: isBroken ? 'TypeError' : 'Error', at: 9 } });
+    },
   },
   'a read writes nothing': { 'a write': (s, isBroken) => s.rest({ written: Number(isBroken) }) },
   'once the faults end, all work ends or says why it is held': {
@@ -603,6 +606,32 @@ const CASES: Record<string, Record<string, Case>> = {
     'a retry of an error that allows none'(s, isBroken) {
       s.start('a', { mishap: isBroken ? 'fatal' : 'broken' });
       s.work('a', 'run run', { how: 'threw' });
+    },
+  },
+  'a call rejects only as the manual says': {
+    'an error in a calm world'(s, isBroken) {
+      if (!isBroken) s.troubles.push({ began: 0, ended: 9 });
+      s.call('redrive', {}, { outcome: 'unknown', rejection: { error: 'Error: no', at: 9 } });
+    },
+    'a refusal without its cause'(s, isBroken) {
+      if (!isBroken) s.erase();
+      s.call('redrive', {}, { outcome: 'unknown', rejection: { error: 'an erase is in progress', at: 9 } });
+    },
+  },
+  'a start that ignores an open job never runs': {
+    'a second job'(s, isBroken) {
+      s.start('a');
+      s.work('a', 'run', { pipeline: 'mail', ended: 9000 });
+      s.start('b', { ifOpen: isBroken ? 'ignore' : 'update' });
+      s.next(9000);
+      s.work('b', 'run', { pipeline: 'mail' });
+    },
+  },
+  'a schedule skips no time': {
+    'a missing job'(s, isBroken) {
+      s.work('a', 'run', { pipeline: 'tick' });
+      s.next(isBroken ? 40_000 : 20_000);
+      s.work('b', 'run', { pipeline: 'tick' });
     },
   },
 };

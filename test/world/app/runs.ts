@@ -1,11 +1,18 @@
 /** The app's jobs and workflows. An order is charged, picks its items, may wait for an approval, hands over to a child, and is undone if it fails. */
 
 import type { LiveContext, StepCall } from 'threadkeeper/workflow';
-import { type Order, type OrderPart, PICKERS, type Result, TENANT_SLOTS, type Work } from '../auditor/history.ts';
+import {
+  type Order,
+  type OrderPart,
+  PICKERS,
+  type Result,
+  SCHEDULE_MS,
+  TENANT_SLOTS,
+  type Work,
+} from '../auditor/history.ts';
 import { RETRY, TIMEOUT_MS } from './outside.ts';
 import type { Parts } from './program.ts';
 
-export const SCHEDULE_MS = 20_000;
 const PICKUP_MS = 2000;
 
 export function defineQueue({ host, perform, settings, named }: Parts, pipeline: 'mail' | 'report') {

@@ -3,6 +3,7 @@
  * nothing from outside this folder. Each rule excuses only what the manual allows, and only for the work that an operation has touched.
  */
 
+import { CALM_RULES } from './calm.ts';
 import type { History, Rules } from './history.ts';
 import { LEDGER_RULES } from './ledger.ts';
 import { OPERATION_RULES } from './operations.ts';
@@ -21,6 +22,7 @@ export const RULES: Rules = {
   ...OPERATION_RULES,
   ...RESTART_RULES,
   ...REPEAT_RULES,
+  ...CALM_RULES,
 };
 
 export function* audit(history: History): Iterable<{ readonly rule: string; readonly detail: string }> {

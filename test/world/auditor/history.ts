@@ -130,8 +130,7 @@ export interface Call<Name extends keyof Calls = keyof Calls> extends Span, Targ
   readonly given: Calls[Name][0];
   readonly outcome: 'acknowledged' | 'refused' | 'unknown';
   readonly value?: Calls[Name][1] | undefined;
-  /** What it has rejected with. */
-  readonly error?: string;
+  readonly rejection?: { readonly error: string; readonly at: number };
 }
 
 export type Acknowledged<Name extends keyof Calls> = Call<Name> & { readonly value: Calls[Name][1] };
@@ -197,13 +196,16 @@ export interface History {
   readonly attempts: readonly Attempt[];
   readonly saves: readonly Save[];
   readonly surveys: readonly Survey[];
-  /** Faults, the ends of processes, and moves: times in which work may be repeated. */
+  /** Faults, and the ends of processes: times in which work may be repeated. */
   readonly troubles: readonly (Span & { readonly kind?: string })[];
-  /** Of the processes, in the order of their numbers. A life ends when its stop begins. */
-  readonly lives: readonly (Span & { readonly readyAt: number })[];
+  /** Of the processes, in the order of their numbers. A life ends when its stop begins, and is gone after it. */
+  readonly lives: readonly (Span & { readonly readyAt: number; readonly goneAt?: number })[];
   /** Whether there is only one process at a time. */
   readonly isAlone: boolean;
-  readonly restores: readonly { readonly at: number; readonly backup: Span }[];
+  /** `isAcknowledging`: calls have waited for the backup. */
+  readonly restores: readonly { readonly at: number; readonly backup: Span; readonly isAcknowledging?: boolean }[];
+  /** Each from its first command until its abort, or the restart on the new side. */
+  readonly moves: readonly Span[];
   /** Of wall clocks. */
   readonly jumps: readonly { readonly at: number; readonly byMs: number }[];
   /** Since when topics may have lost handled events. */
@@ -212,7 +214,7 @@ export interface History {
   readonly growths: readonly number[];
   /** The log's warnings. Some promises have an exception, but only if the product says so. */
   readonly warnings: readonly { readonly at: number; readonly process: number; readonly text: string }[];
-  /** Since when the topics are on Kafka. */
+  /** Since when the topics are on Kafka, or on their way. A move back does not reset it. */
   readonly onKafkaSince: number;
   readonly hasSchedule: boolean;
   readonly hasConsumer: boolean;
@@ -226,10 +228,17 @@ export const ATTEMPTS = 4;
 /** A fault can still cost a commit this long after its end, because sessions and requests time out. */
 export const AFTERMATH_MS = 60_000;
 
+/** The faults in which a living process may not reach its disk, its replica or its servers. */
+const OUTAGES = ['full-disk', 'replica-crash', 'freeze', 'broker-outage', 'ensemble-outage', 'lossy-network'];
+/** A process notices within this time that it has lost its session, or its partitions. */
+export const SESSION_MS = 45_000;
+
+export const SCHEDULE_MS = 20_000;
+
 /** How many jobs of one tenant run at once in a process, in the pipeline `report`. */
 export const TENANT_SLOTS = 1;
 
-const GAP = /ledger.*(were removed before they were read|retention removed offsets)/;
+const GAP = /ledger.*(were removed before they were read|retention removed offsets|retention has removed events)/;
 
 /** Each check yields a sentence for each case that breaks its rule. */
 export type Rules = Readonly<Record<string, (history: History) => Iterable<string>>>;
@@ -300,6 +309,12 @@ export function at(time: number): Span {
 export function isCalm({ troubles, lives }: History, span: Span): boolean {
   const changes = lives.flatMap(({ began, readyAt, ended }) => [{ began, ended: Math.min(readyAt, ended) }, at(ended)]);
   return ![...troubles, ...changes].some((one) => overlap(one, span));
+}
+
+/** Whether an outage, or a session that has to expire after one, may make a call, a start, a stop or a command fail. */
+export function meetsOutage({ troubles }: History, { began, ended }: Span): boolean {
+  const span = { began: began - SESSION_MS, ended };
+  return troubles.some((trouble) => OUTAGES.includes(trouble.kind ?? '') && overlap(trouble, span));
 }
 
 export function between(first: Span, last: Span): Span {

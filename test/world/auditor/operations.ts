@@ -185,8 +185,10 @@ export const OPERATION_RULES: Rules = {
   },
 
   *'a valid call does not fail with a mistake in the code'({ calls }) {
-    for (const call of calls.filter(({ error = '' }) => /^(TypeError|ReferenceError|InvariantViolation)/.test(error)))
-      yield `${call.name} ${timeOf(call)}: ${call.error}`;
+    for (const call of calls) {
+      const { error = '' } = call.rejection ?? {};
+      if (/^(TypeError|ReferenceError|InvariantViolation)/.test(error)) yield `${call.name} ${timeOf(call)}: ${error}`;
+    }
   },
 
   *'a read writes nothing'({ surveys }) {

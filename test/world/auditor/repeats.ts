@@ -44,7 +44,7 @@ export const REPEAT_RULES: Rules = {
   *'a job, step or task is interrupted only by a fault, a move, or the stop of its own process'(history) {
     for (const [last, again] of repeatsAfter(history, 'aborted')) {
       const hasStopped = (history.lives[last.process - 1]?.ended ?? Infinity) < last.ended;
-      const mayHaveMoved = history.onKafkaSince > 0 && history.onKafkaSince < last.ended;
+      const mayHaveMoved = history.moves.some((move) => overlap(move, last));
       const isRetried = possible(history, 'retry').some((retry) => mayBeBetween(last, retry, again));
       if (!hasStopped && !mayHaveMoved && !isRetried && last.ended - last.began < HANGING_MS)
         yield `${pieceOf(last)} ${timeOf(last)} was aborted in process ${last.process}, and began again ${timeOf(again)}`;

@@ -13,6 +13,7 @@ import {
   pieceOf,
   possible,
   type Rules,
+  SESSION_MS,
   type Span,
   timeOf,
   warningsIn,
@@ -25,8 +26,6 @@ import { replayTimers } from './timers-and-tasks.ts';
 const BACKOFF_MS_MAX = 3000;
 /** For each jump, since a start ignores a clock that is less than 10 s behind. */
 const LATE_MS_MAX = 12_000;
-/** A process notices within this time that it has lost its partitions. */
-const SESSION_MS = 45_000;
 const DEATHS = ['kill', 'power-cut', 'wrong-clock', 'downtime'];
 
 /** The faults in which a living process may not reach its disk or its peers. */
@@ -73,7 +72,8 @@ function breaksOf(history: History, pipeline: string): Span[] {
     began: history.lives[index - 1]?.ended ?? 0,
     ended: Math.min(readyAt, history.lives[index]?.ended ?? Infinity),
   }));
-  return [...pauses, ...downtimes, ...history.troubles, { began: history.onKafkaSince, ended: Infinity }];
+  const onKafka = { began: history.onKafkaSince, ended: Infinity };
+  return [...pauses, ...downtimes, ...history.troubles, ...history.moves, onKafka];
 }
 
 /** `notbefore` names a calendar time, and so does a job that waits without failing. */

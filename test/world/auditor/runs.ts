@@ -118,8 +118,10 @@ function firstReadOf(history: History, result: Call<'result'>): Span & Target {
 /** A later start that must have replaced the run of `id`, once that has ended. */
 function successorOf(history: History, id: string, read: Span & Target): Call<'start'> | undefined {
   const own = startOf(history, id);
+  const done = acknowledged(history, 'get', read).find(({ value }) => value?.id === id && value.phase === 'done');
+  const replaces = (start: Call<'start'>) => start.given.ifOpen !== 'ignore' || (done && isBefore(done, start));
   return startsBefore(history, read).find(
-    (start) => own && isBefore(own, start) && start.given.ifOpen !== 'ignore' && !mayBeCancelled(history, start, read),
+    (start) => own && isBefore(own, start) && replaces(start) && !mayBeCancelled(history, start, read),
   );
 }
 

@@ -5,6 +5,9 @@
 
 import type { Attempt, Call, History, Span } from './history.ts';
 
+/** With `acknowledge` (docs/backups.md). */
+const WAIT_FOR_BACKUP = ['post', 'start', 'cancel', 'retry', 'drop', 'erase', 'pause', 'resume'];
+
 /** One timeline that ends at each restore, and one that ends with the story. */
 export function timelinesOf(history: History): History[] {
   return [...history.restores.map((restore) => restore.at), Infinity].map((end) => timelineUntil(history, end));
@@ -26,14 +29,15 @@ function timelineUntil(history: History, end: number): History {
   const { calls, attempts } = timelineUntil(history, backup.ended);
   return {
     ...own,
-    calls: [...calls.map((call) => restoredCall(call, backup, since)), ...own.calls],
+    calls: [...calls.map((call) => restoredCall(call, restore)), ...own.calls],
     attempts: [...attempts.map((attempt) => restoredAttempt(attempt, backup)), ...own.attempts],
     troubles: [...history.troubles, { began: backup.began, ended: since }],
   };
 }
 
-function restoredCall(call: Call, backup: Span, restoredAt: number): Call {
+function restoredCall(call: Call, { at: restoredAt, backup, isAcknowledging }: History['restores'][number]): Call {
   if (call.ended < backup.began || call.outcome === 'refused') return call;
+  if (isAcknowledging && call.outcome === 'acknowledged' && WAIT_FOR_BACKUP.includes(call.name)) return call;
   // The next start finishes an erase that the backup has caught halfway.
   return { ...call, outcome: 'unknown', value: undefined, ended: call.name === 'erase' ? Infinity : restoredAt };
 }

@@ -1,10 +1,10 @@
 /** Backups, and the loss of the computer after one: single backups on demand, and the continuous backup. */
 
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { type Release, type Service, type StepKinds, stepKind, type World } from '../contracts.ts';
+import { type Service, type StepKinds, stepKind, type World } from '../contracts.ts';
 import type { Computer } from '../machine/contracts.ts';
 import { runCommand } from './command.ts';
-import { inTurn, type Operator } from './operator.ts';
+import { type Backup, inTurn, type Operator } from './operator.ts';
 import { isOnLog, rollOut } from './releases.ts';
 
 const DATA_DIR = '/world/app/data';
@@ -62,7 +62,8 @@ async function loseComputer({ acknowledge, ageMs }: LossArgs, world: World, oper
   auditor.hear({ type: 'backup-begins', backup });
   await untilSafe(world, service);
   await clock.sleep(ageMs);
-  await replaceComputer(world, operator, { backup, names: site.release.names }, (computer) => {
+  const isAcknowledging = propertiesOf(ensemble.backup ?? { acknowledge }).acknowledge === true;
+  await replaceComputer(world, operator, { backup, names: site.release.names, isAcknowledging }, (computer) => {
     auditor.hear({ type: 'backup-ends', backup });
     service.computer.disk.copyTo(computer.disk, SHARE_DIR, SHARE_DIR);
   });
@@ -81,7 +82,7 @@ async function untilSafe({ clock }: World, service: Service): Promise<void> {
 function replaceComputer(
   world: World,
   operator: Operator,
-  { backup, names }: { readonly backup: number; readonly names: Release['names'] },
+  { backup, names, isAcknowledging = false }: Omit<Backup, 'vault'> & { readonly isAcknowledging?: boolean },
   fill: (computer: Computer) => void,
 ): Promise<void> {
   const { site, auditor } = world;
@@ -90,7 +91,7 @@ function replaceComputer(
     fill(computer);
     for (const service of site.services) service.computer = computer;
     site.release = { ...site.release, names };
-    auditor.hear({ type: 'restored', backup });
+    auditor.hear({ type: 'restored', backup, isAcknowledging });
   });
 }
 

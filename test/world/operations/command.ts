@@ -1,8 +1,8 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
 import { pipelinesOf } from '../app/program.ts';
+import { meetsOutage } from '../auditor/history.ts';
 import { type Running, Violation, type World } from '../contracts.ts';
-import { meetsOutage } from '../excuses.ts';
 import type { Thread } from '../machine/contracts.ts';
 import { operatorOf } from './operator.ts';
 import { isRightRefusal } from './refusals.ts';
@@ -25,11 +25,13 @@ export async function runCommand(world: World, words: readonly string[]): Promis
   const wasGuest = !takesCommands(running);
   world.note(`threadkeeper ${command}`);
   const { exitCode, output } = await execute(world, running.host.thread, words);
+  // What it prints may excuse as much as a warning.
+  for (const text of output.split('\n')) auditor.hear({ type: 'log', running, level: 'warn', text });
   if (exitCode === 0 || exitCode === null) return exitCode === 0;
   const situation = {
     history: auditor.history,
     isProcessGone: wasGuest || !running.isReady || !takesCommands(running),
-    meetsOutage: meetsOutage(auditor, { began, ended: clock.nowMs }),
+    meetsOutage: meetsOutage(auditor.history, { began, ended: clock.nowMs }),
     pipelines: pipelinesOf(world.mix, running.host.release.version),
     hasGrown: operatorOf(world).hasGrown,
     isMoving: wasMoving || operatorOf(world).isMoving,

@@ -17,14 +17,16 @@ async function move({ aborts }: { readonly aborts: boolean }, world: World, oper
   const { address } = await backendOf(world, 'broker');
   const isLeaving = isOnLog(world.site.release);
   const words = ['events', 'move', '--all', isLeaving ? '--to' : '--from', `kafka://${address}`];
-  world.auditor.hear({ type: 'moved', topic: '*' });
+  world.auditor.hear({ type: 'move-begins' });
   operator.isMoving = true;
-  if ((await repeat(world, words, MOVE_ATTEMPTS)) && !aborts) {
+  const switches = (await repeat(world, words, MOVE_ATTEMPTS)) && !aborts;
+  if (switches) {
     operator.backups.length = 0;
     const propagator: Release['config'] = isLeaving ? { use: 'kafka', options: { brokers: address } } : { use: 'log' };
     await rollOut(world, { config: { ...world.site.release.config, propagator } });
   } else await repeat(world, ['events', 'move', '--abort'], Number.POSITIVE_INFINITY);
   operator.isMoving = false;
+  world.auditor.hear({ type: switches ? 'move-ends' : 'move-is-aborted' });
 }
 
 async function repeat(world: World, words: readonly string[], attempts: number): Promise<boolean> {

@@ -5,7 +5,6 @@
 
 import { TIMEOUT_MS } from '../app/outside.ts';
 import { pipelinesOf, type Shop, VERSION_MAX } from '../app/program.ts';
-import { SCHEDULE_MS } from '../app/runs.ts';
 import {
   acknowledged,
   jumpedIn,
@@ -13,6 +12,7 @@ import {
   possible,
   type Run,
   type RunViews,
+  SCHEDULE_MS,
   type Survey,
 } from '../auditor/history.ts';
 import { Violation } from '../contracts.ts';
@@ -28,6 +28,7 @@ const POLL_MS = 2000;
 const HANDLERS = ['ledger', 'mirror'];
 /** The files of all topics but the schedule's, which never rests. */
 const TOPIC_FILES = /\/events\/(?!@|tick|__)[^/]+\/.*\.log$/;
+const ZNODE_FILES = /\/version-2\/log\./;
 
 export async function finish(recorder: Recorder): Promise<void> {
   const { mix } = recorder.world;
@@ -151,6 +152,18 @@ async function unfinishedWork(recorder: Recorder): Promise<string[]> {
   for (const via of recorder.world.site.services.keys())
     for (const pipeline of restingPipelines(recorder))
       found.push(...(await ask(recorder, via, (shop) => unfinishedIn(shop, pipeline))));
+  return recorder.world.mix.site === 'kafka' ? [...found, ...(await misassigned(recorder))] : found;
+}
+
+/** A process that has dropped out of its group goes unnoticed while the other one does the work. */
+async function misassigned(recorder: Recorder): Promise<string[]> {
+  const found: string[] = [];
+  for (const pipeline of restingPipelines(recorder)) {
+    const shareOf = async ({ app, nameOf }: Shop) => (await app.statusOf(nameOf(pipeline))).partitions;
+    const [one, other] = [await ask(recorder, 0, shareOf), await ask(recorder, 1, shareOf)];
+    const isEven = one && other && one.own + other.own === one.all && Math.abs(one.own - other.own) <= 1;
+    if (!isEven) found.push(`the processes have these partitions of ${pipeline}: ${JSON.stringify([one, other])}`);
+  }
   return found;
 }
 
@@ -209,12 +222,13 @@ async function readUnusedKey(recorder: Recorder, pipelines: readonly string[], k
   }
 }
 
-/** The bytes of local topics, and the events of any. */
+/** The bytes of local topics and znodes, and the events of any. */
 async function writtenSoFar(recorder: Recorder): Promise<number> {
   let sum = 0;
   for (const [via, { computer }] of recorder.world.site.services.entries()) {
     const { topics } = await ask(recorder, via, async ({ app }) => (await app.status()).pipelines);
     sum += computer.disk.writtenBytes(TOPIC_FILES);
+    if (!recorder.history.hasSchedule) sum += computer.disk.writtenBytes(ZNODE_FILES);
     for (const { name, published } of topics) if (!name.startsWith('tick')) sum += published;
   }
   return sum;

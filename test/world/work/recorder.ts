@@ -37,11 +37,12 @@ export class Recorder {
   versionMax = 1;
   readonly #performs = new WeakMap<Host, Perform>();
   readonly #troubles: (Span & { readonly kind: string })[] = [];
-  readonly #lives = new Map<Running, { began: number; readyAt: number; ended: number }>();
+  readonly #lives = new Map<Running, { began: number; readyAt: number; ended: number; goneAt: number }>();
   readonly #onReady: (() => void)[] = [];
   readonly #backups = new Map<number, Span>();
   readonly #restores: History['restores'][number][] = [];
-  readonly #since = { trimmedSince: Infinity, onKafkaSince: Infinity };
+  readonly #moves: { began: number; ended: number; isAborted: boolean }[] = [];
+  #trimmedSince = Infinity;
   readonly #jumps: History['jumps'][number][] = [];
   readonly #warnings: History['warnings'][number][] = [];
   readonly #growths: number[] = [];
@@ -54,13 +55,14 @@ export class Recorder {
       () => this.stamp(),
       (text) => world.note(text),
     );
-    if (world.mix.site === 'kafka') this.#since.onKafkaSince = 0;
   }
 
   get history(): History {
     const { kinds } = this.world.mix;
     return {
-      ...this.#since,
+      trimmedSince: this.#trimmedSince,
+      onKafkaSince: this.#onKafkaSince,
+      moves: this.#moves,
       calls: this.calls,
       attempts: this.outside.attempts,
       saves: this.outside.saves,
@@ -78,9 +80,13 @@ export class Recorder {
     };
   }
 
+  get #onKafkaSince(): number {
+    return this.world.mix.site === 'kafka' ? 0 : (this.#moves.find(({ isAborted }) => !isAborted)?.began ?? Infinity);
+  }
+
   /** Whether nothing is left to take a call further once its process has ended. */
   get #isAlone(): boolean {
-    return this.world.site.services.length === 1 && this.#since.onKafkaSince === Infinity;
+    return this.world.site.services.length === 1 && this.#onKafkaSince === Infinity;
   }
 
   /** The world's time, but never twice the same. */
@@ -131,23 +137,27 @@ export class Recorder {
         return void this.#restores.push({
           at: now,
           backup: this.#backups.get(news.backup) ?? { began: 0, ended: now },
+          isAcknowledging: news.isAcknowledging,
         });
       case 'grown':
         return void (news.topic === 'ledger' && this.#growths.push(now));
       case 'retention':
-        this.#since.trimmedSince = Math.min(this.#since.trimmedSince, now);
+        this.#trimmedSince = Math.min(this.#trimmedSince, now);
         return;
-      case 'moved':
-        this.#since.onKafkaSince = Math.min(this.#since.onKafkaSince, now);
-        return;
+      case 'move-begins':
+        return void this.#moves.push({ began: now, ended: Infinity, isAborted: false });
+      case 'move-ends':
+      case 'move-is-aborted':
+        return void Object.assign(this.#moves.at(-1) ?? {}, { ended: now, isAborted: news.type === 'move-is-aborted' });
       default:
     }
   }
 
   #followLife(running: Running, change: News['type'], now: number): void {
-    const life = this.#lives.get(running) ?? { began: now, readyAt: Infinity, ended: Infinity };
+    const life = this.#lives.get(running) ?? { began: now, readyAt: Infinity, ended: Infinity, goneAt: Infinity };
     this.#lives.set(running, life);
     if (change === 'stopping' || change === 'ended') life.ended = Math.min(life.ended, now);
+    if (change === 'ended') life.goneAt = now;
     if (change !== 'ready') return;
     life.readyAt = now;
     for (const resolve of this.#onReady.splice(0)) resolve();
@@ -193,8 +203,8 @@ export class Recorder {
     else if (outcome.type === 'unknown' && this.#isAlone && !OUTLIVE_A_CRASH.includes(name))
       Object.assign(call, { ended: now });
     else if (!EVENTS.includes(name)) Object.assign(call, { ended: now + IN_FLIGHT_MS });
-    if (outcome?.type === 'threw') Object.assign(call, { error: String(outcome.error) });
-    const detail = call.error ?? JSON.stringify(call.value) ?? '';
+    if (outcome?.type === 'threw') Object.assign(call, { rejection: { error: String(outcome.error), at: now } });
+    const detail = call.rejection?.error ?? JSON.stringify(call.value) ?? '';
     this.world.note(`${call.outcome}: ${text} ${'id' in given ? given.id : ''} ${detail}`);
     return call;
   }

@@ -1,0 +1,96 @@
+/** What the manual promises while nothing goes wrong. The other rules accept any call that rejects, since it may have had no effect. */
+
+import {
+  type Call,
+  type Calls,
+  covers,
+  type History,
+  isCalm,
+  jumpedIn,
+  meetsOutage,
+  overlap,
+  possible,
+  type Rules,
+  SCHEDULE_MS,
+  type Span,
+  timeOf,
+} from './history.ts';
+import { MOMENT_MS } from './ledger.ts';
+
+/** A call may reject in this way at any time. */
+interface Rejection {
+  readonly of: readonly (keyof Calls)[];
+  readonly says: RegExp;
+  when?(history: History, call: Call): boolean;
+}
+
+const hasErased = (history: History): boolean => possible(history, 'erase').length > 0;
+
+const REJECTIONS: readonly Rejection[] = [
+  // docs/requests.md
+  { of: ['post'], says: /did not reply within/ },
+  { of: ['post'], says: /became a dead letter: .*the service/ },
+  { of: ['post'], says: /was cancelled: its key was erased/, when: hasErased },
+  { of: ['post'], says: /was cancelled/, when: (history, call) => possible(history, 'drop', call).length > 0 },
+
+  // Only the latest release has this job.
+  { of: ['get', 'result', 'list', 'drop', 'retry', 'cancel'], says: /there is no pipeline report/ },
+  {
+    of: ['pause'],
+    says: /has no tasks to pause/,
+    when: (_, { pipeline }) => pipeline === 'mirror' || pipeline === 'ledger',
+  },
+  {
+    of: ['retry', 'cancel'],
+    says: /is paused, and has events left/,
+    when: (history, call) => possible(history, 'pause', call).length > 0,
+  },
+
+  // These operations exclude each other.
+  { of: ['redrive'], says: /an erase is in progress/, when: hasErased },
+  { of: ['redrive', 'erase'], says: /has a redrive in progress/ },
+];
+
+/** Whether no fault, start, stop or move is near. */
+function isUndisturbed(history: History, span: Span): boolean {
+  const stops = history.lives.map(({ ended, goneAt = ended }) => ({ began: ended, ended: goneAt }));
+  const isChanging = [...stops, ...history.moves].some((one) => overlap(one, span));
+  return isCalm(history, span) && !meetsOutage(history, span) && !isChanging;
+}
+
+export const CALM_RULES: Rules = {
+  *'a call rejects only as the manual says'(history) {
+    for (const call of history.calls) {
+      const { name, began, rejection } = call;
+      if (rejection === undefined || !isUndisturbed(history, { began, ended: rejection.at })) continue;
+      const fits = ({ of, says, when }: Rejection) =>
+        of.includes(name) && says.test(rejection.error) && (when?.(history, call) ?? true);
+      if (!REJECTIONS.some(fits)) yield `${name} ${timeOf(call)}: ${rejection.error}`;
+    }
+  },
+
+  *'a start that ignores an open job never runs'(history) {
+    for (const start of possible(history, 'start').filter(({ given }) => given.ifOpen === 'ignore')) {
+      const own = history.attempts.find(({ id }) => id === start.given.id);
+      // The worker sees the start a moment later.
+      const seen = { began: start.began, ended: start.ended + MOMENT_MS };
+      const open = history.attempts.find(
+        (one) => covers(start, one) && one.began < seen.began && one.ended > seen.ended && !one.isDoubtful,
+      );
+      const mayBeLate = possible(history, 'pause', start).length > 0 || !isUndisturbed(history, seen);
+      if (own !== undefined && open !== undefined && !mayBeLate)
+        yield `${own.id} ran ${timeOf(own)}, though it was started ${timeOf(start)}, while ${open.id} ran`;
+    }
+  },
+
+  *'a schedule skips no time'(history) {
+    const ticks = history.attempts.filter(({ pipeline, isDoubtful }) => pipeline === 'tick' && !isDoubtful);
+    for (const [index, next] of ticks.slice(1).entries()) {
+      const wait = { began: ticks[index]?.began ?? 0, ended: next.began };
+      // A clock that was set back has to pass the last time again.
+      const lateMs = wait.ended - wait.began - SCHEDULE_MS - jumpedIn(history, { ...wait, began: 0 });
+      if (lateMs > SCHEDULE_MS / 2 && isUndisturbed(history, wait))
+        yield `no job began between ${wait.began.toFixed(1)} and ${wait.ended.toFixed(1)} ms`;
+    }
+  },
+};
