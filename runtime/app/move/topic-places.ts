@@ -20,6 +20,7 @@ import { deadLetterTopicOf, TOPICS_PATH } from '../../../core/events/topics/name
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { changeMoves, readMoves } from '../../events/move/stored-moves.ts';
 import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
+import type { Readers } from '../../events/pipeline/operations/maintenance/grow.ts';
 import type { HoldOptions } from '../../events/pipeline/operations/maintenance/maintenance.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { DRAIN_TIMEOUT_MS } from '../../events/pipeline/running/lifecycle/lifecycle.ts';
@@ -40,6 +41,12 @@ interface TopicPlacesOptions {
   readonly origin: string;
   readonly log: Log;
   readonly signal: AbortSignal;
+}
+
+interface Growth {
+  readonly topic: string;
+  readonly partitions: number;
+  readonly others: Readers;
 }
 
 export class TopicPlaces {
@@ -117,6 +124,20 @@ export class TopicPlaces {
     const before = await this.read();
     const moves = await this.change(pipelines, (known) => afterStart(afterAbort(known, sides), sides));
     return topicsWhere(moves, ({ to }, topic) => to !== before.get(topic)?.to);
+  }
+
+  /** Pipelines keep the order of their keys, or refuse the growth. Consumers cannot, so it names those that are behind. */
+  async growExternal(pipelines: Pipelines, { topic, partitions, others }: Growth): Promise<void> {
+    const { laggingGroups } = await import('../../events/topics/groups/broker-places.ts');
+    const end = await pipelines.externalTopic(topic)?.end();
+    const lagging = end && end.offsets.length < partitions ? await laggingGroups(this.#znodes, topic, end) : [];
+    await pipelines.growExternalTopic(topic, partitions, others);
+    const own = pipelines.config.pipelines.map(({ storedName }) => storedName);
+    for (const group of lagging.filter((one) => !own.includes(one)))
+      this.#options.log(
+        'warn',
+        `group ${group} had unread events when topic ${topic} grew, so it may get a key's events out of order`,
+      );
   }
 
   /** Stores a change, and resolves once this process obeys it. */

@@ -136,7 +136,7 @@ export const EVENT_REQUESTS = {
     const { pipelines, places } = host;
     const others = async (pipeline: string) => (await host.allProcesses?.gather('readOffsets', pipeline)) ?? [];
     if (pipelines.externalTopic(topic) !== undefined)
-      return await pipelines.growExternalTopic(topic, partitions, others);
+      return await places.growExternal(pipelines, { topic, partitions, others });
     const move = (await places.read()).get(topic);
     if (move !== undefined && isLogClosed(move))
       throw new RangeError(`topic ${topic} has moved to ${move.address}: grow it once a pipeline runs with it there`);

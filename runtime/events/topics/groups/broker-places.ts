@@ -2,8 +2,11 @@
 
 import { parseOffset } from '../../../../core/events/groups/group-state.ts';
 import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
+import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import type { ZnodeAccess } from '../../../../core/hooks/steps.ts';
-import { brokerGroupsPath } from './broker-member.ts';
+import { BROKERS_PATH, brokerGroupsPath } from './broker-member.ts';
+
+type ZnodeReads = Pick<ZnodeAccess, 'children' | 'read'>;
 
 /**
  * The offsets of our own groups in an external topic, by group and partition. They are stored in znodes
@@ -11,7 +14,7 @@ import { brokerGroupsPath } from './broker-member.ts';
  * @param broker  as the propagator names the topic's data
  */
 export async function placesInZnodes(
-  znodes: Pick<ZnodeAccess, 'children' | 'read'>,
+  znodes: ZnodeReads,
   { broker, topic }: { readonly broker: string; readonly topic: string },
 ): Promise<ReadonlyMap<string, ReadonlyMap<number, GroupPosition>>> {
   const groups = await znodes.children(brokerGroupsPath(broker));
@@ -27,4 +30,14 @@ export async function placesInZnodes(
     }),
   );
   return new Map(places);
+}
+
+/** A guess: a group that has read all events may not have passed the aborted ones and the markers after them. */
+export async function laggingGroups(znodes: ZnodeReads, topic: string, end: FollowPosition): Promise<string[]> {
+  const lagging: string[] = [];
+  for (const cluster of await znodes.children(BROKERS_PATH))
+    for (const [group, places] of await placesInZnodes(znodes, { broker: `${cluster}/${end.topicId}`, topic }))
+      if ([...places].some(([partition, { offset }]) => offset + 1 < (end.offsets[partition] ?? 0)))
+        lagging.push(group);
+  return lagging;
 }

@@ -2,9 +2,6 @@
 
 import { readStateEvent, stateTopicOf } from '../../../../../core/events/operators/state-log.ts';
 import { replyTopicOf } from '../../../../../core/events/topics/names.ts';
-import type { FollowPosition } from '../../../../../core/hooks/followed-topic.ts';
-import { BROKERS_PATH } from '../../../topics/groups/broker-member.ts';
-import { placesInZnodes } from '../../../topics/groups/broker-places.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -36,8 +33,7 @@ export async function growExternalTopic(
     )
   )
     throw refusal('its pipeline needs it in one partition');
-  const end = await external.end();
-  if (end === null) throw refusal('its broker does not respond');
+  if ((await external.end()) === null) throw refusal('its broker does not respond');
   const { partitions: before } = await external.layout();
   if (partitions < before)
     throw new RangeError(`topic ${topic} has ${before} partitions, and can only grow, not to ${partitions}`);
@@ -53,26 +49,8 @@ export async function growExternalTopic(
     const problem = await backlogProblem(() => readers(name), before, services);
     if (problem !== null) throw refusal(`pipeline ${name} ${problem}`);
   }
-  const lagging = await laggingConsumers(running, topic, end);
   await external.grow(partitions);
-  const { log } = services.seams;
-  log.info(`topic ${topic} has grown from ${before} to ${partitions} partitions`);
-  for (const group of lagging)
-    log.warn(`group ${group} had unread events when topic ${topic} grew, so it may get a key's events out of order`);
-}
-
-/** A guess, so it refuses nothing: a group that has read all events may not have passed the aborted ones and markers after them. */
-async function laggingConsumers(running: RunningPipelines, topic: string, end: FollowPosition): Promise<string[]> {
-  const znodes = (await running.services.brokerGroups?.())?.znodes;
-  if (znodes === undefined) return [];
-  const pipelines = running.config.pipelines.map(({ storedName }) => storedName);
-  const lagging: string[] = [];
-  for (const cluster of await znodes.children(BROKERS_PATH))
-    for (const [group, places] of await placesInZnodes(znodes, { broker: `${cluster}/${end.topicId}`, topic })) {
-      const isBehind = [...places].some(([partition, { offset }]) => offset + 1 < (end.offsets[partition] ?? 0));
-      if (isBehind && !pipelines.includes(group)) lagging.push(group);
-    }
-  return lagging;
+  services.seams.log.info(`topic ${topic} has grown from ${before} to ${partitions} partitions`);
 }
 
 async function hasOperatorState({ store }: Intake, { topics, closing }: PipelineServices): Promise<boolean> {
