@@ -1,10 +1,12 @@
 /** What the manual promises while nothing goes wrong. The other rules accept any call that rejects, since it may have had no effect. */
 
 import {
+  acknowledged,
   type Call,
   type Calls,
   covers,
   type History,
+  isBefore,
   isCalm,
   jumpedIn,
   meetsOutage,
@@ -33,8 +35,34 @@ const REJECTIONS: readonly Rejection[] = [
   { of: ['post'], says: /was cancelled: its key was erased/, when: hasErased },
   { of: ['post'], says: /was cancelled/, when: (history, call) => possible(history, 'drop', call).length > 0 },
 
+  // docs/apps.md: a web process alone only stores events.
+  {
+    of: [
+      'post',
+      'state',
+      'get',
+      'result',
+      'list',
+      'follow',
+      'drop',
+      'cancel',
+      'retry',
+      'redrive',
+      'pause',
+      'resume',
+      'seek',
+      'erase',
+    ],
+    says: /no process runs pipelines/,
+  },
+
   // Only the latest release has this job.
   { of: ['get', 'result', 'list', 'drop', 'retry', 'cancel'], says: /there is no pipeline report/ },
+  {
+    of: ['cancel'],
+    says: /there is no topic report/,
+    when: (history, call) => !acknowledged(history, 'start', { pipeline: 'report' }).some((one) => isBefore(one, call)),
+  },
   {
     of: ['pause'],
     says: /has no tasks to pause/,
