@@ -48,6 +48,13 @@ const REFUSALS: readonly Refusal[] = [
     when: (situation) => hasErased(situation) || possible(situation.history, 'drop').length > 0,
   },
   { of: /^events move --all --to/, says: /delete it there/, when: hasErased },
+  // An aborted move has copied events that the backup lacks.
+  {
+    of: /^events move --all --to/,
+    says: /has events that topic \S+ lacks|has a record that is not from here/,
+    when: ({ history: { restores, moves } }) =>
+      restores.some(({ at, backup }) => moves.some(({ began }) => began > backup.began && began < at)),
+  },
   {
     of: /^events move --all/,
     says: /partitions, and .* keys would change theirs|has grown to \d+ partitions during the move/,
