@@ -155,6 +155,21 @@ t('all timers of a key that came due in a downtime go before an event that follo
   assert.match(lines.join('\n'), /timer of =w1=.*timer of =w2=.*timer of =w3=.*handle of =w4=/s);
 });
 
+t(
+  'a commit that outlasts its Kafka transaction keeps its state, although compaction has removed the aborted records',
+  async () => {
+    const publish = { kind: 'publish', args: { pipeline: 'ledger', key: 'dee', waitMs: 0, mishap: 'none', via: 0 } };
+    const steps: Step[] = [
+      { ...publish, afterMs: 3000 },
+      { kind: 'ensemble-outage', afterMs: 1000, args: { how: 'power', only: null, ms: 40_000 } },
+      { ...publish, afterMs: 100 },
+    ];
+    // With these settings, the broker's segments are short.
+    const { failure } = await play({ seed: 1, mix: { site: 'kafka', kinds: ['publish'], settings: 4 }, steps });
+    assert.is(failure?.message, undefined);
+  },
+);
+
 t('a move after a restore keeps the state, even if its times lie after the backup', async () => {
   const steps: Step[] = [
     { kind: 'publish', afterMs: 1000, args: { pipeline: 'ledger', key: 'dee', waitMs: 0, mishap: 'none', via: 0 } },

@@ -8,7 +8,8 @@
  *
  * If the process dies before the last step, another one finds the record and finishes the transaction (`finishOthers`). Kafka aborts a
  * transaction that stays open for `OPEN_MS`. If ZooKeeper had committed it, its aborted events are still in the log, and are written again
- * from there. The new record replaces the old one in one step, so that this happens once.
+ * from there. The new record replaces the old one in one step, so that this happens once. Compaction removes aborted events, so a
+ * process that still lives takes its own from memory then.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -52,6 +53,8 @@ type TransactionIdentity = Required<ProducerIdentity>;
 /** The znode's record of a producer's last transaction that ZooKeeper has committed. */
 interface TransactionRecord extends TransactionIdentity {
   readonly batches: readonly WrittenRange[];
+  /** Only in the process that has written them, and not in the znode. */
+  readonly written?: readonly PartitionedRecord[] | undefined;
 }
 
 interface KnownRecord {
@@ -173,7 +176,7 @@ export class KafkaTransactions {
       try {
         await this.#addPartitions(identity, records, signal);
         const sender = { ...identity, sequences: new NumericMap() };
-        return { ...identity, batches: await this.#writer.writeAll(records, sender, signal) };
+        return { ...identity, batches: await this.#writer.writeAll(records, sender, signal), written: records };
       } catch (error) {
         if (error instanceof LostCountError) continue;
         // Readers would wait for the open transaction until Kafka aborts it.
@@ -273,7 +276,7 @@ export class KafkaTransactions {
       if (error instanceof PartitionGoneError) return null;
       throw error;
     });
-    if (again === null) return await this.#finish(record, known);
+    if (again === null) return await this.#finish({ ...record, written: undefined }, known);
     const own = await this.#ownRecord(signal);
     const isOwn = own.path === known.path;
     const ops = isOwn ? [recordOp(again, known)] : [{ type: 'delete', ...known } as const, recordOp(again, own)];
@@ -299,15 +302,18 @@ export class KafkaTransactions {
     });
   }
 
-  /** The records of an aborted transaction that are still in the log. */
+  /** The records of an aborted transaction that are still in the log, or in memory. */
   async #abortedRecords(
-    { producerId, producerEpoch, batches }: TransactionRecord,
+    { producerId, producerEpoch, batches, written }: TransactionRecord,
     known: KnownRecord,
   ): Promise<readonly PartitionedRecord[]> {
     const { topic } = this.#cluster;
     const records: PartitionedRecord[] = [];
     for (const { partition, offset } of batches) {
       const found = await this.#batchAt(partition, offset, known);
+      if (found === 'gone') continue;
+      // Compaction would empty a committed batch only after later writes to its keys, and those wait for this.
+      if (written !== undefined && !found?.batch.records.length) return written;
       const isTheirs = found?.batch.producerId === producerId && found.batch.producerEpoch === producerEpoch;
       if (found === null || !isTheirs || !found.isAborted) continue;
       for (const { key, value, headers, timestampDelta } of found.batch.records) {
@@ -318,7 +324,7 @@ export class KafkaTransactions {
     return records;
   }
 
-  /** Waits until it is decided. Null where retention has removed it, or its topic was deleted. */
+  /** Waits until it is decided. It is `gone` by retention or with its topic, and null if compaction has removed it. */
   async #batchAt(partition: number, offset: number, { path }: KnownRecord) {
     const { call } = this.#cluster;
     const removed = [{ partition, from: offset, batches: [], next: offset + 1 }];
@@ -334,6 +340,7 @@ export class KafkaTransactions {
           return removed;
         });
       });
+      if (read === removed[0]) return 'gone';
       if (read === undefined || read.next <= offset) continue;
       return read.batches.find(({ batch }) => Number(batch.firstOffset) === offset) ?? null;
     }
@@ -364,7 +371,8 @@ function directoryOf({ cluster, topicId }: TopicLayout): string {
 
 /** @param record  null: there is nothing to finish */
 function recordOp(record: TransactionRecord | null, { path, version }: KnownRecord): ZnodeOp {
-  const text = record === null ? '' : JSON.stringify({ ...record, producerId: String(record.producerId) });
+  const text =
+    record === null ? '' : JSON.stringify({ ...record, producerId: String(record.producerId), written: undefined });
   const data = Buffer.from(text);
   return version < 0 ? { type: 'create', path, data } : { type: 'set', path, data, version };
 }
