@@ -414,4 +414,6 @@ t(
   },
 );
 
+t("a killer is set aside although its partition has no tenant's first event", () => new World(58).play());
+
 t.run();

@@ -904,9 +904,14 @@ export class Scheduler {
       this.#joinTimer(own, now);
       hasOwn = true;
     }
-    if (key !== null && this.timers.has(key)) for (const one of this.timers.takeFurther(key)) this.#joinTimer(one, now);
+    if (key !== null && this.timers.hasFiring(key)) this.#admitFurtherTimers({ partition, key }, now);
     if (!hasOwn && this.timers.hasReleased) this.#admitTimer(now);
     this.timers.readTo(partition, offset + 1);
+  }
+
+  #admitFurtherTimers(address: KeyAddress, now: Instant): void {
+    const queue = this.#queues.find(this.#settings.by === 'key' ? address.key : `partition ${address.partition}`);
+    for (const timer of this.timers.takeFurther(address, () => queue?.events() ?? [])) this.#joinTimer(timer, now);
   }
 
   /** @returns whether a timer has joined its queue */

@@ -15,6 +15,7 @@
 
 import { Fifo } from '../../kit/fifo.ts';
 import type { Delivery } from '../contracts.ts';
+import { firingMsOf, isFiring } from '../state/key-record.ts';
 import { taskOfEvent } from '../tasks/task-record.ts';
 import { DueQueue } from './due-queue.ts';
 import { PendingEvent, type StatusCounts } from './pending-event.ts';
@@ -34,14 +35,22 @@ export class PendingTimer extends PendingEvent {
   nextMs: number | null = null;
   /** The partition that has that record now. */
   nextPartition: number;
-  /** While it is in its key's queue: how many firings it has there in all, for the timers that were due by this time. */
-  covered: { readonly firings: number; readonly byMs: number } | null = null;
+  /** While it is in its key's queue: each of the key's timers that was due by this time has a firing there. */
+  coveredMs = Number.NEGATIVE_INFINITY;
 
   constructor({ partition, key }: KeyAddress, kind = WORK_KINDS.timer) {
     super(partition, null, kind);
     this.key = key;
     this.nextPartition = partition;
   }
+}
+
+/** What the store knows of a key's timers. Neither method throws. */
+export interface StoredTimers {
+  /** When the timers in its committed record are due, the earliest first. */
+  timesOf(key: string): readonly number[];
+  /** The times of its firings in the backlog. */
+  firingsOf(key: string): readonly number[];
 }
 
 /** Timers that are due, and have not joined their queues. */
@@ -87,8 +96,7 @@ class PartitionTimers {
 export class Timers {
   /** Where the default partitioner puts the key now; null if that partition is not read here. */
   partitionOfKey: (key: string) => number | null = () => null;
-  /** How many timers in the key's committed record are due by this time. */
-  countDue: (key: string, byMs: number) => number = () => 1;
+  stored: StoredTimers = { timesOf: () => [], firingsOf: () => [] };
   readonly #counts: StatusCounts;
   readonly #due: DueQueue<PendingEvent>;
   readonly #byKey = new Map<string, PendingTimer>();
@@ -307,18 +315,31 @@ export class Timers {
     return timer.dueMs <= clockMs ? this.#take(timer, this.#of(timer.partition)) : null;
   }
 
+  /** Whether a firing of the key waits, in its queue or in the backlog. The key's next timer is armed only after that. */
+  hasFiring(key: string): boolean {
+    return this.#byKey.get(key)?.queue != null || this.stored.firingsOf(key).length > 0;
+  }
+
   /**
-   * A firing stands for one timer, and the key's next one is armed only after it. So an event that joins the queue meanwhile would
-   * overtake the key's other overdue timers.
+   * A firing stands for one timer. So a delivery that joins the queue behind it would overtake the key's other overdue timers.
+   * @param queued  lists the key's queue
    * @returns a firing for each of those, with the status `new`
    */
-  takeFurther(key: string): PendingTimer[] {
+  takeFurther(address: KeyAddress, queued: () => readonly PendingEvent[]): PendingTimer[] {
+    const { partition, key } = address;
     const own = this.#byKey.get(key);
-    if (own?.queue == null) return [];
-    const [byMs, before] = [this.clockOf(own.partition), own.covered?.firings ?? 1];
-    if (byMs === own.covered?.byMs) return [];
-    own.covered = { firings: Math.max(before, this.countDue(key, byMs)), byMs };
-    return Array.from({ length: own.covered.firings - before }, () => new PendingTimer(own));
+    const { clockMs } = this.#of(partition);
+    const coveredMs = own?.coveredMs ?? Number.NEGATIVE_INFINITY;
+    if (clockMs === coveredMs) return [];
+    if (own !== undefined) own.coveredMs = clockMs;
+    const due = this.stored.timesOf(key).filter((atMs) => atMs <= clockMs);
+    // The queue may be long.
+    if (due.every((atMs) => atMs <= coveredMs)) return [];
+    const outsideBacklog = queued()
+      .filter(({ kind, stored }) => kind === WORK_KINDS.timer && stored?.rank === undefined)
+      .filter(({ status, delivery }) => status !== 'revoked' && delivery.key === key && isFiring(delivery));
+    const firings = [...this.stored.firingsOf(key), ...outsideBacklog.map(({ delivery }) => firingMsOf(delivery))];
+    return withoutFiring(due, firings).map((dueMs) => Object.assign(new PendingTimer(address), { dueMs }));
   }
 
   /** Takes a key's due timer without waiting for its partition's clock. Null if an outcome of the key may go first. */
@@ -412,6 +433,13 @@ export class Timers {
     }
     return timers;
   }
+}
+
+/** Each firing takes the earliest timer that is left, if that was due by its time. @returns the times of the others */
+function withoutFiring(timers: readonly number[], firings: readonly number[]): readonly number[] {
+  let taken = 0;
+  for (const atMs of firings.toSorted((a, b) => a - b)) if ((timers[taken] ?? Infinity) <= atMs) taken += 1;
+  return timers.slice(taken);
 }
 
 /** A later task may have the same ref, and after a seek the same id. */

@@ -5,7 +5,7 @@
  *     b<JSON key>/<partition>/           the id of the key's first event
  *     b<JSON key>/<partition>/<id>       its later events, and every event without a key
  *     R, G                               the first events by lane, and the counts of lanes: see backlog-lanes.ts
- *     F<key>                             how many firings of its timers wait here
+ *     F<key>                             the times of the firings of its timers that wait here, as a JSON list
  */
 
 import { invariant } from '../../kit/assert.ts';
@@ -14,7 +14,7 @@ import { namesFrom, type OrderedStore } from '../store/ordered-store.ts';
 import { orderText } from '../tasks/lineage.ts';
 import { tenantOf } from '../tenants/lane.ts';
 import { BacklogLanes, type RankedPlace, runsOf, sharesLane } from './backlog-lanes.ts';
-import { isFiring } from './key-record.ts';
+import { firingMsOf, isFiring } from './key-record.ts';
 import { linesOf, PACK_EVENTS_MAX } from './packs.ts';
 import {
   deliveryIn,
@@ -84,6 +84,12 @@ export class BacklogIndex {
 
   hasFiring(key: string): boolean {
     return this.#store.get(`F${key}`) !== null;
+  }
+
+  /** Their times. The store of an earlier release has only their count, and each then has the time 0. */
+  firingsOf(key: string): number[] {
+    const stored: number | number[] = JSON.parse(this.#store.get(`F${key}`) ?? '[]');
+    return typeof stored === 'number' ? Array(stored).fill(0) : stored;
   }
 
   /** The keys that have a firing here, in order, from this one on. */
@@ -168,8 +174,10 @@ export class BacklogIndex {
     const delivery = deliveryIn(text);
     const { key } = delivery;
     if (key === null || !isFiring(delivery)) return key;
-    const firings = Number(this.#store.get(`F${key}`)) + more;
-    this.#store.set(`F${key}`, firings > 0 ? String(firings) : null);
+    const [firings, atMs] = [this.firingsOf(key), firingMsOf(delivery)];
+    if (more > 0) firings.push(atMs);
+    else firings.splice(Math.max(0, firings.indexOf(atMs)), 1);
+    this.#store.set(`F${key}`, firings.length > 0 ? JSON.stringify(firings) : null);
     this.#onFiring(key);
     return key;
   }

@@ -178,6 +178,10 @@ export function firingOf(
   return { topic, partition, offset: -1, key, event };
 }
 
+export function firingMsOf({ event }: Delivery): number {
+  return timerIn(event)?.atMs ?? 0;
+}
+
 /** False for the redrive of a timer's dead letter. */
 export function isFiring({ offset, event }: Delivery): boolean {
   return offset < 0 && event.type === TIMER_EVENT && event.redriveof === undefined;
@@ -191,7 +195,7 @@ export function timerDelivery(firing: Delivery, pipeline: string, record: string
   const { topic, partition, key } = firing;
   const { timers, setBy } = parseKeyRecord(record);
   const [timer] = timers;
-  if (timer === undefined || timer.atMs > (timerIn(firing.event)?.atMs ?? 0)) return null;
+  if (timer === undefined || timer.atMs > firingMsOf(firing)) return null;
   const event: CloudEvent = {
     specversion: '1.0',
     id: `${key}/${timer.name}/${timer.atMs}`,

@@ -107,8 +107,6 @@ export const RESTART_RULES: Rules = {
         if (type !== 'event' || !post || !life || isLasting(post.given) || post.given.delayMs) continue;
         const start = { began: life.began, ended: life.readyAt };
         if (!isBefore(start, post) || outagesOf(history).some((outage) => overlap(outage, start))) continue;
-        // A seek clears a firing that waits, and its timer joins the queue again.
-        if (possible(history, 'seek').some((seek) => overlap(seek, between(start, handled)))) continue;
         // The event may also replace a timer, which then never fires.
         for (const timer of replayTimers(history, { ...read, lines: read.lines.slice(0, index) }).set)
           if (latestDueOf(history, timer, read, start) < life.began)

@@ -6,10 +6,11 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import type { Timers } from '../../../../../core/events/scheduling/timers.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../../core/kit/retry.ts';
-import { type Seams, systemTimer } from '../../../shared/seams.ts';
+import { instantOf, type Seams, systemTimer } from '../../../shared/seams.ts';
 import type { CompletePropagator, CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 
 /** The pause before a partition is asked again doubles within these, while nothing is read. */
@@ -33,8 +34,8 @@ export class EndMarks {
   readonly #asking = new Set<number>();
   /** Partitions that did not respond. They are asked again only after the pause. */
   readonly #failed = new Set<number>();
-  /** By partition, until it is first loaded. */
-  readonly #startMarks = new Map<number, { readonly atMs: number; readonly end: number }>();
+  /** Where the partitions ended at the start. A seek or a rebalance loads a partition again, and needs that again. */
+  #start: { readonly at: Instant; readonly ends: ReadonlyMap<number, number> } | null = null;
   #pauses = 0;
   #pause: AbortController | null = null;
 
@@ -50,9 +51,9 @@ export class EndMarks {
   async markStart(propagator: CompletePropagator): Promise<void> {
     if (!propagator.hasWrittenEnds) return;
     const { seams, signal } = this.#options;
-    const atMs = seams.clock.now();
+    const at = instantOf(seams.clock);
     const ask = async (): Promise<void> => {
-      for (const [partition, end] of await propagator.writtenEnds()) this.#startMarks.set(partition, { atMs, end });
+      this.#start = { at, ends: await propagator.writtenEnds() };
     };
     let stopTimer = (): void => {};
     const late = new Promise<string>((resolve) => {
@@ -68,10 +69,12 @@ export class EndMarks {
 
   onLoaded(partition: number): void {
     const { timers, seams } = this.#options;
-    const mark = this.#startMarks.get(partition);
-    this.#startMarks.delete(partition);
+    const end = this.#start?.ends.get(partition);
+    if (this.#start === null || end === undefined) return;
+    const [{ at }, now] = [this.#start, instantOf(seams.clock)];
     // The clock may have been set back meanwhile.
-    if (mark !== undefined && mark.atMs <= seams.clock.now()) timers.markStart(partition, mark);
+    const byPresentClockMs = Math.ceil(now.wallMs - (now.elapsedMs - at.elapsedMs));
+    timers.markStart(partition, { atMs: Math.min(at.wallMs, byPresentClockMs), end });
   }
 
   /** Marks the partitions in which a timer has come due. */

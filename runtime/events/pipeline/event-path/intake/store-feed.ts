@@ -84,6 +84,8 @@ export class StoreFeed {
   readonly #sweep: SeekSweep;
   #maySplit = false;
   #hasOldEntries = false;
+  /** Whether the backlog has a firing, as deliveries arrive. If not, they need no read to find their key's. */
+  #hasFirings = false;
   /** Wall time at which it has more to give. */
   #nextMs = Infinity;
   #expiryMs = Infinity;
@@ -101,9 +103,9 @@ export class StoreFeed {
         options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range)),
       );
     this.#cursors = { timer: cursorsOf('timer'), delayed: cursorsOf('delayed'), note: cursorsOf('note') };
-    options.scheduler.timers.countDue = (key, byMs) => {
-      const stored = options.store.mirror.attempt(() => this.#read((records) => records.key(key)));
-      return parseKeyRecord(stored?.text ?? null).timers.filter(({ atMs }) => atMs <= byMs).length;
+    options.scheduler.timers.stored = {
+      timesOf: (key) => this.#timesOf(key),
+      firingsOf: (key) => this.#firingsOf(key),
     };
     options.store.listen({
       onDue: (kind, home, at, dueMs) => {
@@ -221,7 +223,21 @@ export class StoreFeed {
     const now = instantOf(this.#options.seams.clock);
     this.#takeDue(now);
     this.#takeTimersOf(deliveries, now);
+    const mayHaveFirings = this.#options.scheduler.fair !== null && this.counts.timers > 0;
+    this.#hasFirings = mayHaveFirings && this.#read(({ backlog }) => backlog.keysWithFirings('', 1)).length > 0;
     return now;
+  }
+
+  #timesOf(key: string): readonly number[] {
+    const stored = this.#options.store.mirror.attempt(() => this.#read((records) => records.key(key)));
+    return parseKeyRecord(stored?.text ?? null).timers.map(({ atMs }) => atMs);
+  }
+
+  #firingsOf(key: string): readonly number[] {
+    if (!this.#hasFirings) return [];
+    const times = this.#options.store.mirror.attempt(() => this.#read(({ backlog }) => backlog.firingsOf(key))) ?? [];
+    // A seek may have cleared them, so they stand for no timer.
+    return times.length > 0 && this.backlog.isSweeping ? times.fill(Number.NEGATIVE_INFINITY) : times;
   }
 
   /** While overdue timers wait in the store for room, those of these keys are taken first, so that their events don't overtake them. */
@@ -240,10 +256,14 @@ export class StoreFeed {
   /** By partition: the ids of the stored work that starts first. In a backlog, that need not be the oldest. */
   firstWorkIn(partitions: readonly number[], nowMs: number): ReadonlyMap<number, readonly string[]> {
     const found = new Map(partitions.map((partition) => [partition, this.#oldestIn(partition, nowMs)]));
-    for (const { home, at } of this.#read(({ backlog }) =>
-      backlog.lanes.firstRound((one) => found.has(one), LANES_MAX),
-    ))
-      found.get(home)?.push(`ranked ${at}`);
+    const firstsIn = (isOwn: (home: number) => boolean, limit: number) =>
+      this.#read(({ backlog }) => backlog.lanes.firstRound(isOwn, limit));
+    const firsts = firstsIn((home) => found.has(home), LANES_MAX);
+    // The next events of those lanes run beside the first ones, and may be in any partition.
+    const counts = this.#options.store.mirror.counts.partitions;
+    for (const partition of partitions.filter((one) => counts[one]?.backlog?.events))
+      if (!firsts.some(({ home }) => home === partition)) firsts.push(...firstsIn((home) => home === partition, 1));
+    for (const { home, at } of firsts) found.get(home)?.push(`ranked ${at}`);
     return found;
   }
 
