@@ -120,8 +120,9 @@ export interface StepContext {
   /**
    * For generators: call it whenever the generator's health changes. `status` shows the health and its `detail`, the
    * start of each problem is logged, and `/readyz` returns 503 while a generator is `failing`. A generator that throws
-   * is not restarted, so report temporary problems here and retry. Absent for other steps and when nothing monitors
-   * health: throw in that case.
+   * is not restarted, so report temporary problems here and retry. Absent when nothing monitors health: throw in that case.
+   *
+   * For propagators: `status` lists a problem under `plugins`, until you report `ok`. Absent for other steps.
    */
   readonly report?: (health: HealthReport) => void;
   /**

@@ -170,6 +170,29 @@ t(
   },
 );
 
+for (const [settings, isLost, outcome] of [
+  [1, false, 'is finished by the next process'],
+  [4, true, 'is reported as lost if compaction has removed its aborted records'],
+] as const)
+  t(`a commit that its killed process has left open on Kafka ${outcome}`, async () => {
+    const publish = { kind: 'publish', args: { pipeline: 'ledger', key: 'dee', waitMs: 400, mishap: 'none', via: 0 } };
+    const steps: Step[] = [
+      { kind: 'kill', afterMs: 1000, args: { service: 1, atStep: 0, downMs: 120_000 } },
+      { ...publish, afterMs: 45_000 },
+      { ...publish, afterMs: 15_000 },
+      // It has written to two topics, and the ensemble has committed that.
+      { kind: 'kill', afterMs: 200, args: { service: 0, atStep: 4, downMs: 60_000 } },
+    ];
+    const lines: string[] = [];
+    const mix = { site: 'kafka', kinds: ['publish'], settings };
+    const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+    const trace = lines.join('\n');
+    assert.is(failure?.message, undefined);
+    assert.is(trace.match(/handle of =w2= .* begins/g)?.length, 1);
+    assert.is(/warn: .*ledger.state\/0: the records of the commit .* may be lost/.test(trace), isLost);
+    assert.is(/"state":"degraded","detail":"ledger.state.*"plugin":"kafka"/.test(trace), isLost);
+  });
+
 t('a move after a restore keeps the state, even if its times lie after the backup', async () => {
   const steps: Step[] = [
     { kind: 'publish', afterMs: 1000, args: { pipeline: 'ledger', key: 'dee', waitMs: 0, mishap: 'none', via: 0 } },

@@ -5,7 +5,7 @@ import { type Mix, type Service, type StepKinds, stepKind, type World } from './
 import type { Computer, Disk } from './machine/contracts.ts';
 
 const MIB = 2 ** 20;
-/** How long a crash waits for its step on the disk. */
+/** How long a crash waits for its step. */
 const AMBUSH_MS = 2000;
 
 const pickCrash = (chance: Prng) => ({
@@ -18,18 +18,18 @@ function serviceOf({ site: { services } }: World, index: number): Service {
   return services[index % services.length] as Service;
 }
 
-/** Calls `crash` right before the disk's step of this number, which may be in the middle of a task. */
-function ambush({ clock }: World, { disk }: Computer, step: number, crash: () => Promise<void>): Promise<void> {
+/** Calls `crash` right before the computer's step of this number, which may be in the middle of a task. */
+function ambush({ clock }: World, computer: Computer, step: number, crash: () => Promise<void>): Promise<void> {
   return new Promise((resolve) => {
-    if (step === 0 || disk.beforeStep !== null) return resolve(crash());
+    if (step === 0 || computer.beforeStep !== null) return resolve(crash());
     const strike = (): void => {
       cancel();
-      disk.beforeStep = null;
+      computer.beforeStep = null;
       resolve(crash());
     };
     const cancel = clock.later(AMBUSH_MS, strike);
     let steps = 0;
-    disk.beforeStep = () => ++steps === step && strike();
+    computer.beforeStep = () => ++steps === step && strike();
   });
 }
 

@@ -117,6 +117,13 @@ export class KafkaCluster {
     return this.#closing.signal;
   }
 
+  /** `status` shows the last one until the process ends. */
+  reportLoss(partition: number, what: string): void {
+    const detail = `${this.topic}/${partition}: ${what}`;
+    this.context.log.warn(detail);
+    this.context.report?.({ state: 'degraded', detail });
+  }
+
   /** @throws KafkaRefusal if the brokers are too old */
   async checkVersions(): Promise<void> {
     const fault = await versionFault(this.#client);

@@ -112,12 +112,11 @@ export class PartitionReader {
 
   /** Skips what retention removed before it was read. @throws Error for an offset beyond the end */
   async #skipRemoved(partition: number, from: number): Promise<void> {
-    const { topic, context } = this.#cluster;
     const next = (await offsetsAt(this.#cluster, [partition], 'start')).get(partition) ?? from;
     if (next <= from) {
       throw new Error(`the group's offset ${from} is beyond the end: stop the pipeline and reset the group's offsets`);
     }
-    context.log.warn(`${topic}/${partition}: offsets ${from} to ${next - 1} were removed before they were read`);
+    this.#cluster.reportLoss(partition, `offsets ${from} to ${next - 1} were removed before they were read`);
     this.#member.offer({ partition, from, events: [], next });
   }
 

@@ -9,7 +9,8 @@
  * If the process dies before the last step, another one finds the record and finishes the transaction (`finishOthers`). Kafka aborts a
  * transaction that stays open for `OPEN_MS`. If ZooKeeper had committed it, its aborted events are still in the log, and are written again
  * from there. The new record replaces the old one in one step, so that this happens once. Compaction removes aborted events, so a
- * process that still lives takes its own from memory then.
+ * process that still lives takes its own from memory then, and any other can only report the loss. `min.compaction.lag.ms` prevents
+ * it, but we set none: it would replace the broker's own, which may be longer, and every new process would have more to read.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -313,7 +314,10 @@ export class KafkaTransactions {
       const found = await this.#batchAt(partition, offset, known);
       if (found === 'gone') continue;
       // Compaction would empty a committed batch only after later writes to its keys, and those wait for this.
-      if (written !== undefined && !found?.batch.records.length) return written;
+      if (!found?.batch.records.length) {
+        if (written !== undefined) return written;
+        await this.#reportCompacted(partition, offset, known);
+      }
       const isTheirs = found?.batch.producerId === producerId && found.batch.producerEpoch === producerEpoch;
       if (found === null || !isTheirs || !found.isAborted) continue;
       for (const { key, value, headers, timestampDelta } of found.batch.records) {
@@ -322,6 +326,15 @@ export class KafkaTransactions {
       }
     }
     return records;
+  }
+
+  async #reportCompacted(partition: number, offset: number, { path, version }: KnownRecord): Promise<void> {
+    // Another process has finished it meanwhile.
+    if ((await this.#znodes.read(path))?.version !== version) return;
+    this.#cluster.reportLoss(
+      partition,
+      `the records of the commit at offset ${offset} may be lost. Its process has not finished it in time, and compaction has removed them since. To prevent this, set the topic's min.compaction.lag.ms to more than your longest downtime`,
+    );
   }
 
   /** Waits until it is decided. It is `gone` by retention or with its topic, and null if compaction has removed it. */

@@ -194,8 +194,9 @@ export class Pipelines {
   }
 
   /** The health of the plugins that report it. Never rejects. */
-  health(): Promise<readonly PluginHealth[]> {
-    return this.#running.loader.hooks.health();
+  async health(): Promise<readonly PluginHealth[]> {
+    const { loader, services } = this.#running;
+    return [...(await loader.hooks.health()), ...services.topics.all().flatMap((topic) => topic.health() ?? [])];
   }
 
   /**

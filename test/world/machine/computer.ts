@@ -40,6 +40,7 @@ export class WorldComputer implements Computer {
   readonly processes = new Map<number, WorldThread>();
   aheadMs = 0;
   isDrowsy = false;
+  beforeStep: (() => void) | null = null;
   #boots = 1;
   #lastPid = 100;
 

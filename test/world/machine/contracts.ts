@@ -20,8 +20,6 @@ export interface Disk {
   othersBytes: number;
   readonly usedBytes: number;
   readonly freeBytes: number;
-  /** Called before each change and sync. It may end the process or cut the power. */
-  beforeStep: (() => void) | null;
   /** How many bytes were written so far, to files whose path matches. */
   writtenBytes(paths: RegExp): number;
   /** The paths of the files that have this text. */
@@ -39,6 +37,8 @@ export interface Computer {
   aheadMs: number;
   /** Its timers of 100 ms and more take at least 950 ms. The ticks and empty fetches of an idle server then cost little. */
   isDrowsy: boolean;
+  /** Called before each change and sync of its disk, and each write to a backend. It may end the process or cut the power. */
+  beforeStep: (() => void) | null;
   /** @returns the main thread of a new process */
   spawn(options?: { readonly env?: Record<string, string>; readonly print?: (text: string) => void }): Thread;
   /** Ends all its processes. The disk keeps what was synced, and some of the rest. */

@@ -59,7 +59,6 @@ export class WorldDisk implements Disk {
   capacityBytes = 64 * 2 ** 30;
   othersBytes = 0;
   usedBytes = 0;
-  beforeStep: (() => void) | null = null;
   readonly #root = new Folder(1, 0o755);
   readonly #written = new Map<string, number>();
   /** Each entry is atomic. */

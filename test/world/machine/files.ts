@@ -219,7 +219,8 @@ class Calls {
   }
 
   #step(): WorldDisk {
-    this.#disk.beforeStep?.();
+    const { isAlive, computer } = this.#parts.thread;
+    if (isAlive) computer.beforeStep?.();
     return this.#disk;
   }
 

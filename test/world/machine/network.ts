@@ -50,6 +50,8 @@ interface Listener {
 }
 
 export class Network {
+  /** By port: whether a packet to it changes what its server stores. Crashes aim at those. */
+  readonly writes = new Map<number, (packet: Buffer) => boolean>();
   readonly #clock: Clock;
   readonly #addresses = new Map<Computer, string>();
   /** By address and port, or address and path. */
@@ -240,7 +242,10 @@ export class Network {
     });
     from.once('close', forget);
     return (packet) => {
-      if (from.thread.isAlive) send(packet);
+      const { thread, remotePort = 0 } = from;
+      if (thread.isAlive && Buffer.isBuffer(packet) && this.writes.get(remotePort)?.(packet))
+        thread.computer.beforeStep?.();
+      if (thread.isAlive) send(packet);
     };
   }
 

@@ -16,6 +16,13 @@ const SETTINGS = {
   ensemble: { clientPort: PORTS.ensemble },
 } as const satisfies Record<BackendName, object>;
 
+const [PRODUCE, END_TXN, MULTI] = [0, 26, 14];
+/** The steps of a commit. Kafka's API key follows the length, and ZooKeeper's opcode follows the xid. */
+const IS_WRITE = {
+  broker: (packet) => packet.length > 8 && [PRODUCE, END_TXN].includes(packet.readInt16BE(4)),
+  ensemble: (packet) => packet.length > 12 && packet.readInt32BE(8) === MULTI,
+} satisfies Record<BackendName, (packet: Buffer) => boolean>;
+
 /** An idle server with the usual heartbeats would take most of a seed's time. */
 const HEARTBEAT = { heartbeatMs: 1000, heartbeatTimeoutMs: 10_000 };
 
@@ -33,6 +40,7 @@ export class Backend {
     this.#world = world;
     this.#computer = world.computer(name);
     this.#computer.isDrowsy = true;
+    world.network.writes.set(PORTS[name], IS_WRITE[name]);
     this.address = `${world.network.addressOf(this.#computer)}:${PORTS[name]}`;
   }
 

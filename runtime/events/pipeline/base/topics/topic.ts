@@ -8,6 +8,7 @@
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { duplicateWarning } from '../../../../../core/events/topics/dedupe-window.ts';
+import type { PluginHealth } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { OnDuplicates, Propagator, TransactionPart } from '../../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { isRetryable, pauseAfter } from '../../../../kit/retry.ts';
@@ -17,9 +18,18 @@ import { type CompletePropagator, completePropagator } from '../plugins/complete
 import type { TopicSchema } from '../schemas/topic-schema.ts';
 import { EventFeed } from './event-feed.ts';
 
+interface TopicOptions {
+  /** Called with all accepted events, at once and in order. It must not throw. */
+  readonly onPublished?: (events: readonly CloudEvent[]) => void;
+  readonly warn?: (text: string) => void;
+  readonly health?: Topic['health'];
+}
+
 export class Topic {
   readonly name: string;
   readonly propagator: CompletePropagator;
+  /** The problem that its propagator has reported, if any. */
+  readonly health: () => PluginHealth | null;
   readonly feed = new EventFeed();
   /** Unlike the feed's observers, they get accepted events before their `publish` resolves. They must not throw. */
   readonly listeners = new Set<(events: readonly CloudEvent[]) => void>();
@@ -33,13 +43,9 @@ export class Topic {
   #published = 0;
   #duplicates = 0;
 
-  /** @param onPublished  called with all accepted events, at once and in order; must not throw */
-  constructor(
-    name: string,
-    propagator: Propagator,
-    onPublished: (events: readonly CloudEvent[]) => void = () => {},
-    warn: (text: string) => void = () => {},
-  ) {
+  constructor(name: string, propagator: Propagator, options: TopicOptions = {}) {
+    const { onPublished = () => {}, warn = () => {}, health = () => null } = options;
+    this.health = health;
     this.#warn = warn;
     this.name = name;
     this.propagator = completePropagator(propagator);

@@ -5,7 +5,8 @@
 
 import { stateTopicOf } from '../../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../../core/events/plan/config-shape.ts';
-import type { EventLogAccess, StepContext } from '../../../../../core/hooks/steps.ts';
+import type { PluginHealth } from '../../../../../core/hooks/plugin-hooks.ts';
+import type { EventLogAccess, HealthReport, StepContext } from '../../../../../core/hooks/steps.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -67,14 +68,17 @@ export async function openOwnTopic(
 }
 
 async function openTopic(needed: CheckedTopic, services: PipelineServices): Promise<Topic> {
-  const { name, propagator } = needed;
-  const made = await makeStep(propagator, 'propagator', contextOfTopic(needed, services));
-  return new Topic(
-    name,
-    made,
-    (events) => services.onPublished(name, events),
-    (text) => services.seams.log.warn(text),
-  );
+  const { name, propagator, use } = needed;
+  let health: PluginHealth | null = null;
+  const report = (given: HealthReport): void => {
+    health = given.state === 'ok' ? null : { ...given, plugin: use };
+  };
+  const made = await makeStep(propagator, 'propagator', { ...contextOfTopic(needed, services), report });
+  return new Topic(name, made, {
+    onPublished: (events) => services.onPublished(name, events),
+    warn: (text) => services.seams.log.warn(text),
+    health: () => health,
+  });
 }
 
 /** The context of a topic's propagator. */
