@@ -452,10 +452,15 @@ t('a move back fails if a topic grows meanwhile, and the next one has the new pa
   const slow = await startSlowEvent('kafka');
   const moved = events('move', '--all', '--from', `kafka://${broker}`);
   await eventually(() => app.pipelines.heldFor !== null);
+  // Typed commands run one at a time.
+  const growth = { topic: 'orders', partitions: 20, others: async () => [] };
+  assert.match(String(await app.places.growExternal(app.pipelines, growth).catch(String)), /cannot grow during a move/);
   await (await cluster.eventLog()).growTopic('orders', 20);
   await cluster.publish('orders', event('bob'));
   slow.finish();
-  assert.match(await moved, /^1 .*topic orders.* has grown to 20 partitions during the move: run events move --abort/s);
+  const advice = /^1 .*topic orders.* has grown to 20 partitions during the move: run events move --abort/s;
+  assert.match(await moved, advice);
+  assert.match(await events('move', '--all', '--from', `kafka://${broker}`), advice);
   assert.match(await events('move', '--abort'), /^0 /);
   await moveAll('log');
   await restart('log');

@@ -32,7 +32,7 @@ import {
   withCause,
 } from '../../events/move/move-by-address.ts';
 import { HAS_MEMBERS } from '../../events/move/move-sides.ts';
-import { type MoveProgress, type MoveReport, TopicCopy } from '../../events/move/move-topic.ts';
+import { checkNotGrown, type MoveProgress, type MoveReport, TopicCopy } from '../../events/move/move-topic.ts';
 import { OpenMarks } from '../../events/move/open-marks.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { type CopyReport, copyRegistry } from '../../events/registry/copy-registry.ts';
@@ -207,6 +207,8 @@ class MoveOfAll {
   async *#addTopics(afterChecks: () => Promise<unknown> = async () => {}): AsyncGenerator<AllProgress, boolean> {
     const moves = await this.#context.places.read();
     const added = await this.#findRoutes(moves);
+    for (const [topic, { source, targetPartitions }] of added)
+      if (targetPartitions > 0 && this.#continues(moves.get(topic))) await checkNotGrown(source, targetPartitions);
     const outdated = new Set(added.filter(([topic, route]) => this.#isOutdated(topic, route, moves.get(topic))));
     for (const entry of added) {
       // An outdated topic here is known to have nothing of its own. One in Kafka has to show that.
@@ -287,13 +289,18 @@ class MoveOfAll {
    * as timers that have fired. And a topic may have got more partitions in Kafka.
    */
   #isOutdated(topic: string, { source, targetPartitions }: Route, move: TopicMove | undefined): boolean {
-    if (targetPartitions === 0 || (move?.to === this.#to && isPending(move))) return false;
+    if (targetPartitions === 0 || this.#continues(move)) return false;
     const isCompacted = source.settings.cleanup !== 'delete';
     if (this.#to === 'kafka') return isCompacted;
     // Before a start on Kafka, `--abort` still needs the topic here.
     const hasLeft = move?.step === 'moved' || (move?.step === 'switched' && topic.endsWith(stateTopicOf('')));
     const isOldCopy = hasLeft && move.to === 'kafka';
     return isOldCopy && (isCompacted || targetPartitions !== source.settings.partitions);
+  }
+
+  /** Whether this command repeats one that has already closed the topic. */
+  #continues(move: TopicMove | undefined): boolean {
+    return move?.to === this.#to && isPending(move);
   }
 
   async *#copy(): AsyncGenerator<AllProgress> {

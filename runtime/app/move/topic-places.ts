@@ -128,6 +128,8 @@ export class TopicPlaces {
 
   /** Pipelines keep the order of their keys, or refuse the growth. Consumers cannot, so it names those that are behind. */
   async growExternal(pipelines: Pipelines, { topic, partitions, others }: Growth): Promise<void> {
+    if (this.#isBusy || pipelines.heldFor !== null)
+      throw new RangeError(`topic ${topic} cannot grow during a move: finish that, or run events move --abort`);
     const { laggingGroups } = await import('../../events/topics/groups/broker-places.ts');
     const end = await pipelines.externalTopic(topic)?.end();
     const lagging = end && end.offsets.length < partitions ? await laggingGroups(this.#znodes, topic, end) : [];

@@ -14,7 +14,7 @@ import { recordBytesOf } from '../../../core/events/envelope/passed-record.ts';
 import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 import { type ComparedSides, Comparison } from './comparison.ts';
-import { type CopiedRecords, firstOf, type MovedGroup, type MoveTarget } from './move-sides.ts';
+import { type CopiedRecords, firstOf, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
 
 /** The size limit per partition and transaction, unless a single record is larger. It fits into one Kafka batch. */
 const SLICE_BYTES = 512 << 10;
@@ -111,10 +111,8 @@ export class TopicCopy {
   async #sourceEnds(): Promise<readonly number[]> {
     const { source } = this.#options;
     const ends = await source.ends();
-    const count = await source.countPartitions();
-    if (count <= this.#places.length) return ends;
-    const remedy = 'run events move --abort, and start again';
-    throw new Error(`${source.name} has grown to ${count} partitions during the move: ${remedy}`);
+    await checkNotGrown(source, this.#places.length);
+    return ends;
   }
 
   /**
@@ -262,4 +260,11 @@ async function* slicesOf(
 
 function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, one) => total + one, 0);
+}
+
+/** @throws Error if the source has got more partitions since its move began */
+export async function checkNotGrown(source: MoveSide, before: number): Promise<void> {
+  const count = await source.countPartitions();
+  const remedy = 'run events move --abort, and start again';
+  if (count > before) throw new Error(`${source.name} has grown to ${count} partitions during the move: ${remedy}`);
 }
