@@ -271,7 +271,9 @@ export class Timers {
 
   /** Like `markEnd`, for the time at which the process started. Call it before the partition's first delivery. */
   markStart(partition: number, mark: { readonly atMs: number; readonly end: number }): void {
-    this.#of(partition).marks.push({ ...mark });
+    const { marks, markedMs } = this.#of(partition);
+    // It would set the partition's clock back.
+    if (markedMs < mark.atMs) marks.push({ ...mark });
   }
 
   /** The scheduler has all events of the partition before the offset `next`. */

@@ -86,7 +86,7 @@ export class BacklogIndex {
     return this.#store.get(`F${key}`) !== null;
   }
 
-  /** Their times. The store of an earlier release has only their count, and each then has the time 0. */
+  /** Their times. Up to layout 8, a store has only their count, and each then has the time 0. */
   firingsOf(key: string): number[] {
     const stored: number | number[] = JSON.parse(this.#store.get(`F${key}`) ?? '[]');
     return typeof stored === 'number' ? Array(stored).fill(0) : stored;

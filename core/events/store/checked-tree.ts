@@ -44,8 +44,8 @@ interface Page {
 }
 
 /** Of the store alone: a release that does not know it rebuilds the store from the topic. */
-const LAYOUT = 8;
-const READABLE_LAYOUTS = [6, 7, LAYOUT];
+const LAYOUT = 9;
+const READABLE_LAYOUTS = [6, 7, 8, LAYOUT];
 /** A change rewrites its leaf, so scattered changes cost almost twice as much with 32. With 8, the tree gets too deep. */
 const LEAF_ENTRIES = 16;
 const BRANCH_ENTRIES = 64;

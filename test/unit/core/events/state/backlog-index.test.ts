@@ -1,4 +1,5 @@
 import { placeAt } from '../../../../../core/events/state/backlog-lanes.ts';
+import { firingOf } from '../../../../../core/events/state/key-record.ts';
 import { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import { packed } from '../../../../../core/events/state/packs.ts';
 import { type StoreRecord, storeEvent, waitingText } from '../../../../../core/events/state/record-format.ts';
@@ -110,6 +111,22 @@ t('packs and lanes match a plain list, also after a replay or a compaction, and 
     commit(jobs.map((job) => ({ ...recordOf(job), text: null })));
     assert.equal(contentOf(store), [], `seed ${seed}`);
   }
+});
+
+t('a store that has only counted its firings keeps them, and forgets each when it ends', () => {
+  const store = memoryStore();
+  const records = new KeyStore(store);
+  const put = (id: number, atMs: number | null): readonly number[] => {
+    const head = { dueMs: 0, as: 1, seek: 0, rank: { priority: 3, stamp: id } };
+    const text = atMs === null ? null : waitingText(head, firingOf({ topic: 'in', partition: 0, key: 'k' }, atMs));
+    records.apply({ type: 'waiting', partition: 0, id, text });
+    return records.backlog.firingsOf('k');
+  };
+  assert.equal([put(1, 100), put(2, 200)], [[100], [100, 200]]);
+  // As layout 8 has it.
+  store.set('Fk', '2');
+  assert.equal([put(3, 300), put(1, null), put(2, null), put(3, null)], [[0, 0, 300], [0, 300], [300], []]);
+  assert.equal(contentOf(store), []);
 });
 
 t.run();
