@@ -87,9 +87,9 @@ export class Runner {
     totals.failed += 1;
     const before = this.#seedsByCause.get(cause) ?? [];
     this.#seedsByCause.set(cause, [...before, seed]);
-    if (before.length > 0) return;
+    // One rule can find different faults, so each is printed.
     console.log(`seed ${seed} (${story.mix.site}) FAILED: ${differs ? cause : failure?.message}`);
-    if (!differs) await this.#printReplay(story, cause, `${COMMAND} ${flags}`);
+    if (!differs && before.length === 0) await this.#printReplay(story, cause, `${COMMAND} ${flags}`);
   }
 
   async #printReplay(story: Story, rule: string, command: string): Promise<void> {

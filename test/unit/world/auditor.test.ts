@@ -41,7 +41,7 @@ class Script {
   readonly attempts: Attempt[] = [];
   readonly saves: Save[] = [];
   readonly surveys: Survey[] = [];
-  readonly troubles: Span[] = [];
+  readonly troubles: History['troubles'][number][] = [];
   readonly restores: History['restores'][number][] = [];
   readonly lives: History['lives'][number][] = [];
   readonly isAlone = true;
@@ -616,6 +616,12 @@ const CASES: Record<string, Record<string, Case>> = {
     'a refusal without its cause'(s, isBroken) {
       if (!isBroken) s.erase();
       s.call('redrive', {}, { outcome: 'unknown', rejection: { error: 'an erase is in progress', at: 9 } });
+    },
+  },
+  'only a power cut damages a store of keys': {
+    'a missing record after a kill'(s, isBroken) {
+      s.troubles.push({ ...s.next(), kind: isBroken ? 'kill' : 'power-cut' });
+      s.warn('rebuilding its store of keys from topic ledger.state: record 12 is missing');
     },
   },
   'a start that ignores an open job never runs': {

@@ -15,6 +15,7 @@ import {
   type Rules,
   SCHEDULE_MS,
   type Span,
+  stopsOf,
   timeOf,
 } from './history.ts';
 import { MOMENT_MS } from './ledger.ts';
@@ -55,6 +56,8 @@ const REJECTIONS: readonly Rejection[] = [
     ],
     says: /no process runs pipelines/,
   },
+  // Its page says so too, and has no button for this.
+  { of: ['redrive'], says: /pipelines.release: .*\(pipelines: none\)/ },
 
   // Only the latest release has this job.
   { of: ['get', 'result', 'list', 'drop', 'retry', 'cancel'], says: /there is no pipeline report/ },
@@ -74,6 +77,9 @@ const REJECTIONS: readonly Rejection[] = [
     when: (history, call) => possible(history, 'pause', call).length > 0,
   },
 
+  // docs/apache-kafka.md: only Kafka's own tools can seek there.
+  { of: ['seek'], says: /has moved to kafka:/, when: (history, call) => history.onKafkaSince < call.began },
+
   // These operations exclude each other.
   { of: ['redrive'], says: /an erase is in progress/, when: hasErased },
   { of: ['redrive', 'erase'], says: /has a redrive in progress/ },
@@ -81,8 +87,7 @@ const REJECTIONS: readonly Rejection[] = [
 
 /** Whether no fault, start, stop or move is near. */
 function isUndisturbed(history: History, span: Span): boolean {
-  const stops = history.lives.map(({ ended, goneAt = ended }) => ({ began: ended, ended: goneAt }));
-  const isChanging = [...stops, ...history.moves].some((one) => overlap(one, span));
+  const isChanging = [...stopsOf(history), ...history.moves].some((one) => overlap(one, span));
   return isCalm(history, span) && !meetsOutage(history, span) && !isChanging;
 }
 
@@ -95,6 +100,16 @@ export const CALM_RULES: Rules = {
         of.includes(name) && says.test(rejection.error) && (when?.(history, call) ?? true);
       if (!REJECTIONS.some(fits)) yield `${name} ${timeOf(call)}: ${rejection.error}`;
     }
+  },
+
+  *'only a power cut damages a store of keys'({ warnings, troubles }) {
+    const cuts = troubles.filter(({ kind }) => kind === 'power-cut' || kind === 'wrong-clock');
+    for (const { at, text } of warnings)
+      if (
+        /rebuilding its store of keys.*record \d+ (is missing|fails its checksum)/.test(text) &&
+        !cuts.some(({ began }) => began < at)
+      )
+        yield text;
   },
 
   *'a start that ignores an open job never runs'(history) {

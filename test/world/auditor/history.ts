@@ -17,6 +17,7 @@ export type Work = { readonly id: string; readonly waitMs: number; readonly mish
 
 /** An event for the ledger. It may also set a timer or start a task, or end one with null. */
 export type Posting = Work & {
+  readonly isRequest?: boolean;
   /** Its `notbefore` is so long after the call. */
   readonly delayMs?: number;
   readonly timer?: { readonly name: string; readonly afterMs: number | null };
@@ -332,4 +333,8 @@ export function nameOf({ pipeline, key }: Target): string {
 
 export function timeOf({ began }: Span): string {
   return `at ${began.toFixed(1)} ms`;
+}
+
+export function stopsOf({ lives }: History): Span[] {
+  return lives.map(({ ended, goneAt = ended }) => ({ began: ended, ended: goneAt }));
 }

@@ -16,6 +16,7 @@ import {
   possible,
   type Rules,
   type Span,
+  stopsOf,
   TENANT_SLOTS,
   timeOf,
 } from './history.ts';
@@ -80,6 +81,13 @@ function tenantOf({ key }: Attempt): string {
 /** As in Kafka, a consumer that lags while a topic grows there can get a key's events out of order (docs/operations.md). */
 function mayHaveChangedPartition({ growths, onKafkaSince }: History, post: Span, later: Span): boolean {
   return growths.some((at) => at > onKafkaSince && at < later.began && post.began < at + GROWTH_MS);
+}
+
+/** Its caller may repeat a request, and so does its process if the owner of the data directory changes (docs/requests.md). */
+function mayBeStoredTwice(history: History, id: string): boolean {
+  const tries = possible(history, 'post').filter(({ given }) => given.id === id && given.isRequest);
+  const stops = history.isAlone ? [] : stopsOf(history);
+  return tries.length > 1 || tries.some((one) => stops.some((stop) => overlap(stop, one)));
 }
 
 function consumedIn({ attempts }: History): Attempt[] {
@@ -165,8 +173,7 @@ export const OPERATION_RULES: Rules = {
   *'a consumer repeats an event only after a fault'(history) {
     for (const again of consumedIn(history)) {
       const last = consumedIn(history).findLast((one) => one.id === again.id && isBefore(one, again));
-      const isRepeatedRequest = possible(history, 'post').filter(({ given }) => given.id === again.id).length > 1;
-      if (last?.how !== 'returned' || isRepeatedRequest) continue;
+      if (last?.how !== 'returned' || mayBeStoredTwice(history, again.id)) continue;
       const post = postsOf(history).get(again.id) ?? last;
       if (!history.troubles.some((trouble) => mayBeBetween(post, trouble, again)))
         yield `${again.id} was finished ${timeOf(last)}, and came again ${timeOf(again)}`;

@@ -1,20 +1,26 @@
 /**
  * Stands in for SQLite, whose native code cannot use a simulated disk. All of the store of keys above it is real. As with SQLite's
  * settings there, a write is atomic, nothing is synced, and removed records stay in the file until a purge. So a power cut can lose any
- * write, which the store has to notice.
+ * write, which the store has to notice. An open store is locked, until it closes or its thread ends.
  */
 
 import type { RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import { crc32 } from '../../../core/kit/crc32.ts';
 import type { Engine } from '../../../runtime/events/store/disk-store.ts';
-import type { Thread } from './contracts.ts';
+import type { Disk, Thread } from './contracts.ts';
 
 const STORE_FILE = 'store.sqlite';
 const SPARE_BYTES = 64 << 10;
+/** By path, the thread that has the store open. */
+const HOLDERS = new WeakMap<Disk, Map<string, Thread>>();
+
+class StoreLockedError extends Error {}
 
 /** @returns the exports of sqlite-engine.ts */
 export function storeEngineOf(thread: Thread): object {
   const fs = thread.load<typeof import('node:fs')>('node:fs');
+  const holders = HOLDERS.get(thread.computer.disk) ?? new Map<string, Thread>();
+  HOLDERS.set(thread.computer.disk, holders);
 
   class FileEngine implements Engine {
     readonly #path: string;
@@ -22,12 +28,14 @@ export function storeEngineOf(thread: Thread): object {
 
     constructor(directory: string) {
       this.#path = `${directory}/${STORE_FILE}`;
+      if (holders.get(this.#path)?.isAlive) throw new StoreLockedError('the store is open in another runtime');
       fs.mkdirSync(directory, { recursive: true });
       fs.appendFileSync(this.#path, '');
       for (const line of fs.readFileSync(this.#path, 'utf8').split('\n')) {
         const text = line.slice(line.indexOf(' ') + 1);
         if (`\n${line}` === lineOf(text)) this.#apply(JSON.parse(text));
       }
+      holders.set(this.#path, thread);
     }
 
     get freeBytes(): number {
@@ -65,7 +73,9 @@ export function storeEngineOf(thread: Thread): object {
       fs.rmSync(this.#path, { force: true });
     }
 
-    close(): void {}
+    close(): void {
+      if (holders.get(this.#path) === thread) holders.delete(this.#path);
+    }
 
     #apply(records: Iterable<readonly [number, string | null]>): void {
       for (const [id, text] of records) {
@@ -78,7 +88,7 @@ export function storeEngineOf(thread: Thread): object {
   return {
     STORE_FILE,
     SqliteEngine: FileEngine,
-    StoreLockedError: class extends Error {},
+    StoreLockedError,
     preloadEngine: () => undefined,
     removeFiles: (directory: string) => fs.rmSync(`${directory}/${STORE_FILE}`, { force: true }),
   };

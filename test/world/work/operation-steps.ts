@@ -1,6 +1,6 @@
 /** The operations that are public calls. Most end with a read, which has to reflect them. */
 
-import { acknowledged, covers, type Target } from '../auditor/history.ts';
+import { acknowledged, covers, possible, type Target } from '../auditor/history.ts';
 import { timelinesOf } from '../auditor/timelines.ts';
 import type { Host, StepKinds } from '../contracts.ts';
 import { cancelRun, drop, EVERY_KEY, inPause } from './commands.ts';
@@ -148,9 +148,12 @@ export const OPERATION_STEPS: StepKinds = {
       const key = recentKey(recorder, pipeline, ago);
       const target = { pipeline: null, key: tenant ?? key, isPrefix: tenant !== null };
       await recorder.insist(via, { name: 'erase', ...target, given: {} }, async ({ app }, host) => {
-        const ids = idsUnder(recorder, target);
+        const [ids, began] = [idsUnder(recorder, target), recorder.world.clock.nowMs];
         const { left } = await app.erase(tenant === null ? key : { prefix: tenant });
-        return { left, files: filesWith(host, ids) };
+        // A cancel stores the id that its caller gives, also once that event is erased.
+        const named = possible(recorder.history, 'drop').flatMap(({ given, ended }) => (ended > began ? given.id : []));
+        const erased = ids.filter((id) => !named.includes(id));
+        return { left, files: filesWith(host, erased) };
       });
       await read(recorder, via + 1, pipeline, key);
     },

@@ -133,7 +133,7 @@ export const WORK_STEPS: StepKinds = {
     type: 'work',
     pick: (chance) => ({ ...pickPosting(chance), isRepeated: chance.chance(0.5) }),
     async play({ key, waitMs, mishap, isRepeated }, recorder, via) {
-      const given = { id: recorder.newId(), waitMs, mishap };
+      const given = { id: recorder.newId(), waitMs, mishap, isRequest: true };
       const event = { type: 'posted', id: given.id, partitionkey: key, data: given };
       for (const process of isRepeated ? [via, via + 1] : [via])
         await recorder.call(process, { name: 'post', pipeline: 'ledger', key, given }, async ({ app }) => {
