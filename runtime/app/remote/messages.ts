@@ -65,6 +65,8 @@ export interface DeliveriesPiece extends MemberStatus, WithRecords {
   readonly leaving?: readonly number[];
   /** The numbers of earlier deliveries that can no longer be committed. */
   readonly lost?: readonly number[];
+  /** Whether `runtime.handOver` has arrived. Older versions don't say. */
+  readonly handsOver?: boolean;
 }
 
 /** Responses to a guest's batch of requests, each with its index in the batch. */

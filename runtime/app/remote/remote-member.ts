@@ -35,6 +35,8 @@ class Membership {
   leaving: readonly number[] | null = null;
   /** Those of `leaving` that the reader has released. */
   released: readonly number[] = [];
+  /** Until the process has confirmed that it hands partitions over, it may give them to another member at any time. */
+  awaitsHandovers = true;
 
   constructor(id: string) {
     this.id = id;
@@ -96,7 +98,9 @@ export class RemoteMember implements DeliverySource {
 
   async pull(max: number): Promise<readonly Delivery[] | null> {
     while (!this.#isClosed) {
-      const pulled = this.#membership?.queue.splice(0, max) ?? [];
+      const membership = this.#membership;
+      const isEarly = membership === null || (membership.awaitsHandovers && this.#handoverMs !== null);
+      const pulled = isEarly ? [] : membership.queue.splice(0, max);
       if (pulled.length > 0) return pulled;
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -162,7 +166,7 @@ export class RemoteMember implements DeliverySource {
     await this.#leave(membership);
   }
 
-  #take({ member, deliveries, records, leaving, lost = NONE, ...status }: DeliveriesPiece): void {
+  #take({ member, deliveries, records, leaving, lost = NONE, handsOver = true, ...status }: DeliveriesPiece): void {
     if (member === this.#left) return;
     const isNew = this.#membership?.id !== member;
     if (this.#membership === null || isNew) {
@@ -174,6 +178,7 @@ export class RemoteMember implements DeliverySource {
     this.#status = status;
     membership.leaving = leaving ?? null;
     membership.released = membership.released.filter((partition) => leaving?.includes(partition));
+    if (handsOver) membership.awaitsHandovers = false;
     if (isNew) this.#askForHandovers();
     const gone = new Set(lost);
     if (gone.size > 0) for (const [place, number] of membership.out) if (gone.has(number)) membership.out.delete(place);
@@ -196,7 +201,12 @@ export class RemoteMember implements DeliverySource {
   /** Sends it after the acknowledgments so far. */
   #tell(membership: Membership, route: string, params: object): void {
     // If it fails, a handover takes its full time or none, and the acknowledgments that this costs are logged.
-    this.#acks.run(() => this.#send(membership, route, params)).catch(() => {});
+    this.#acks
+      .run(() => this.#send(membership, route, params))
+      .catch(() => {
+        membership.awaitsHandovers = false;
+        this.#wake?.();
+      });
   }
 
   async #acknowledge(membership: Membership): Promise<ReadonlySet<number>> {

@@ -79,6 +79,7 @@ export class RelayedMember implements OpenConsumer {
     this.isWork = true;
     this.#stopTimeoutMs = ms;
     this.source.handOverWithin(ms);
+    this.#onChange();
   }
 
   release(partitions: readonly number[]): void {
@@ -125,6 +126,7 @@ export class RelayedMember implements OpenConsumer {
       leaving: isStopping ? source.partitions() : source.leaving(),
       lag: source.lag(),
       lost,
+      handsOver: this.isWork,
       deliveries,
       records: recordsJsonOf(deliveries.map(({ event }) => event)),
     };
