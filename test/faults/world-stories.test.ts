@@ -204,6 +204,26 @@ t('a move after a restore keeps the state, even if its times lie after the backu
   assert.is(failure?.message, undefined);
 });
 
+t('a topic of the event log does not grow while a move copies it, so the move succeeds', async () => {
+  const steps: Step[] = [
+    { kind: 'job', afterMs: 1000, args: { ...JOB, via: 0 } },
+    { kind: 'move', afterMs: 1000, args: { aborts: false, backAfterMs: null } },
+    { kind: 'broker-outage', afterMs: 10, args: { how: 'silent', only: null, ms: 2000 } },
+    { kind: 'grow', afterMs: 1000, args: { topic: 'mail', partitions: 6 } },
+  ];
+  const lines: string[] = [];
+  const mix = { site: 'log', kinds: ['job'], settings: 1 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /topic mail cannot grow during a move.*the move of .* is complete/s);
+});
+
+t('on Kafka, a growth of an unknown topic says that it is unknown', async () => {
+  const steps = [{ kind: 'grow', afterMs: 1000, args: { topic: 'order', partitions: 6 } }];
+  const { failure } = await play({ seed: 1, mix: { site: 'kafka', kinds: ['job'], settings: 1 }, steps });
+  assert.is(failure?.message, undefined);
+});
+
 // A step that does nothing passes a seed too.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [

@@ -126,10 +126,15 @@ export class TopicPlaces {
     return topicsWhere(moves, ({ to }, topic) => to !== before.get(topic)?.to);
   }
 
+  /** @throws RangeError during a move, whose two sides must keep the same partitions */
+  checkMayGrow({ heldFor }: Pipelines, topic: string): void {
+    if (this.#isBusy || heldFor !== null)
+      throw new RangeError(`topic ${topic} cannot grow during a move: finish that, or run events move --abort`);
+  }
+
   /** Pipelines keep the order of their keys, or refuse the growth. Consumers cannot, so it names those that are behind. */
   async growExternal(pipelines: Pipelines, { topic, partitions, others }: Growth): Promise<void> {
-    if (this.#isBusy || pipelines.heldFor !== null)
-      throw new RangeError(`topic ${topic} cannot grow during a move: finish that, or run events move --abort`);
+    this.checkMayGrow(pipelines, topic);
     const { laggingGroups } = await import('../../events/topics/groups/broker-places.ts');
     const end = await pipelines.externalTopic(topic)?.end();
     const lagging = end && end.offsets.length < partitions ? await laggingGroups(this.#znodes, topic, end) : [];

@@ -140,6 +140,9 @@ export const EVENT_REQUESTS = {
     const move = (await places.read()).get(topic);
     if (move !== undefined && isLogClosed(move))
       throw new RangeError(`topic ${topic} has moved to ${move.address}: grow it once a pipeline runs with it there`);
+    if (!host.hasEventLog)
+      throw new RangeError(`there is no topic ${topic} that a pipeline of this process has on Kafka`);
+    places.checkMayGrow(pipelines, topic);
     await (await host.eventLog()).growTopic(topic, partitions);
     return { topic, partitions };
   }),
