@@ -73,6 +73,8 @@ export class Cancels {
       return { topicId: end.topicId, ends: { ...end.offsets } };
     }
     const offsets = await Promise.all(this.#partitions.map(async (one) => await subscription.offsetsOf(one)));
+    // That may have waited for a seek.
+    await intake.loaded();
     return { topicId: offsets[0]?.topicId, ends: { ...offsets.map((one) => one.end) } };
   }
 

@@ -72,6 +72,7 @@ export interface Rebalance {
 export class ConsumerGroup {
   readonly name: string;
   readonly notes: PositionNotes;
+  readonly #seeks = new Set<Promise<void>>();
   readonly #options: GroupOptions;
   readonly #offsets: GroupOffsets;
   readonly #commits: OffsetCommits;
@@ -196,6 +197,11 @@ export class ConsumerGroup {
     return this.#assigning ?? Promise.resolve();
   }
 
+  /** A seek takes its partitions from the members. Resolves once they are assigned again. */
+  async afterSeeks(): Promise<void> {
+    while (this.#seeks.size > 0) await Promise.allSettled(this.#seeks);
+  }
+
   /** For a group without members. Resolves once assignments and commits that had begun are over. */
   async close(): Promise<void> {
     this.#unfollow();
@@ -315,7 +321,7 @@ export class ConsumerGroup {
     if (coordinator.hasClients(this.name)) throw new Error(`group ${this.name} has Kafka clients: stop them first`);
     await this.notes.recover();
     await this.#options.znodes.ensure(groupPath(this.name, this.#options.topic), encodeGroup(EMPTY_GROUP));
-    await this.#withLocks(
+    const moving = this.#withLocks(
       chosen.map(({ index }) => index),
       async () => {
         for (const { index } of chosen) {
@@ -337,6 +343,8 @@ export class ConsumerGroup {
           throw new Error(`group ${this.name}: another client is moving its offsets; try again`);
       },
     ).finally(() => this.#reassign());
+    this.#seeks.add(moving);
+    await moving.finally(() => this.#seeks.delete(moving));
   }
 
   async #committedAt(partition: Partition, place: StartPosition): Promise<CommittedOffset> {

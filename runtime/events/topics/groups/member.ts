@@ -22,6 +22,7 @@ interface MembersGroup {
   readonly notes: PositionNotes;
   readonly problem: string | null;
   settled(): Promise<void>;
+  afterSeeks(): Promise<void>;
   lag(): number;
   lags(): readonly { readonly partition: number; readonly lag: number }[];
   leave(member: Member): Promise<void>;
@@ -162,6 +163,7 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
   }
 
   async offsetsOf(partition: number): Promise<PartitionOffsets> {
+    if (this.cursor(partition) === null) await this.#options.group.afterSeeks();
     const cursor = this.cursor(partition);
     const end = (await cursor?.partition.visibleEnd()) ?? null;
     if (cursor === null || end === null) throw new Error(`it does not read partition ${partition}`);

@@ -432,4 +432,21 @@ t('at most prefetchBytes are fetched ahead, and every partition gets its turn', 
   assert.is(seen.size, PARTITIONS);
 });
 
+t('a member that is asked for its offsets in the middle of a seek responds with the new ones', async () => {
+  const { log } = await begin(120);
+  const member = await log.join('t', 'g');
+  await untilHas(member, PARTITIONS);
+  const asked = new Promise<Awaited<ReturnType<Member['offsetsOf']>>>((resolve) => {
+    const revoke = member.revoke.bind(member);
+    member.revoke = (partition) => {
+      revoke(partition);
+      member.revoke = revoke;
+      queueMicrotask(() => resolve(member.offsetsOf(partition)));
+    };
+  });
+  const [{ next, end }] = await Promise.all([asked, log.seek('t', 'g', 'end')]);
+  assert.ok(end > 0);
+  assert.is(next, end);
+});
+
 t.run();
