@@ -224,6 +224,22 @@ t('on Kafka, a growth of an unknown topic says that it is unknown', async () => 
   assert.is(failure?.message, undefined);
 });
 
+t('a stored request is not reported as refused if the next owner finds the disk full', async () => {
+  const request = { pipeline: 'ledger', key: 'dee', waitMs: 3000, mishap: 'none', isRepeated: false };
+  // Either process may be the owner, and the other one sends its request again.
+  const steps = [0, 1].flatMap((service): Step[] => [
+    { kind: 'request', afterMs: 15_000, args: { ...request, via: 1 - service } },
+    { kind: 'full-disk', afterMs: 200, args: { service, leftBytes: 3_000_000, ms: 8000 } },
+    { kind: 'kill', afterMs: 200, args: { service, atStep: 0, downMs: 5000 } },
+  ]);
+  const lines: string[] = [];
+  // With these settings, two processes share the data directory.
+  const mix = { site: 'log', kinds: ['request'], settings: 2 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /unknown: post .* may still be handled, .*the disk is full/);
+});
+
 // A step that does nothing passes a seed too.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [

@@ -14,6 +14,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import { RequestError, TIMEOUT_MAX_MS } from '../../../core/events/results/reply.ts';
+import { unknownPipelineIn } from '../../../core/events/results/unknown-pipeline.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
@@ -28,6 +29,7 @@ import {
   JOIN_HEADER,
   JOIN_PROTOCOL,
   MOUNTED_PAGE,
+  type Outcome,
   type StreamPiece,
   THIS_PROCESS,
 } from './messages.ts';
@@ -208,7 +210,7 @@ export class HttpLink {
   }
 
   /** Like `call`, but it ends at its own timeout. @throws RequestError too */
-  async request<Answer>(body: string, { timeoutMs, signal, after, repeat }: SendRequestOptions): Promise<Answer> {
+  async request(body: string, { timeoutMs, signal, after, repeat }: SendRequestOptions): Promise<Outcome> {
     const call = callOf('runtime.request', body, repeat);
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
       const timeOut = (): void => {
@@ -220,11 +222,21 @@ export class HttpLink {
       const timer = setTimeout(timeOut, Math.min(TIMEOUT_MAX_MS, timeoutMs + TIMEOUT_GRACE_MS));
       try {
         await raceAbort(after, until);
-        return await this.#send<Answer>(call, this.#agents.requests, until);
+        const outcome = await this.#send<Outcome>(call, this.#agents.requests, until);
+        if (call.isRepeated && 'failure' in outcome) this.#checkRepeated(errorOf(outcome.failure));
+        return outcome;
       } finally {
         clearTimeout(timer);
       }
     });
+  }
+
+  /** A refusal, as on a full disk, says only that the second attempt is not stored. @throws RuntimeConnectionError for one */
+  #checkRepeated(error: Error): void {
+    // After a rename, the caller tries the pipeline's other name.
+    if (error instanceof RequestError || unknownPipelineIn(error) !== undefined) return;
+    const message = `the request to ${this.#origin} may still be handled, although the next process has refused to take it again: ${error.message}`;
+    throw new RuntimeConnectionError('CONNECTION_LOST', message, { cause: error });
   }
 
   /**

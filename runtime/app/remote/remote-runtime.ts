@@ -181,7 +181,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     const record = recordJsonOf(written);
     const body = JSON.stringify({ ...options, topic: topicName(topic), event: written, record, ...once });
     const repeat = repeats ? () => body : undefined;
-    const outcome = await this.#link.request<Outcome>(body, { timeoutMs, signal, after, repeat });
+    const outcome = await this.#link.request(body, { timeoutMs, signal, after, repeat });
     return await readReply(topic, valueIn(outcome));
   }
 
