@@ -15,6 +15,7 @@ import { stuckText } from '../old-rules/dead-letter.ts';
 import { deployFault } from '../old-rules/error-classes.ts';
 import { withoutLosers } from '../old-rules/lost-waits.ts';
 import { beginRewind, resetSteps } from '../old-rules/rewind.ts';
+import { findSwallowedEvent } from '../old-rules/swallowed-events.ts';
 import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
 import { isNewer, noteConsumed } from '../replay/fit.ts';
 import { allowFix, nextLookMs, refuseIfIdle } from '../replay/plain-awaits.ts';
@@ -288,6 +289,11 @@ export class Turn {
       return this.hold(errorOf());
     const fault = returned === null && !holdsErrors ? deployFault(replay, errorOf()) : undefined;
     if (fault !== undefined) return this.hold(errorOf(), fault);
+    const swallowed = holdsErrors ? findSwallowedEvent(replay, returned === null ? 'fail' : 'return') : undefined;
+    if (swallowed !== undefined) {
+      head.reportedUpTo = head.order;
+      return this.hold(swallowed);
+    }
     if (returned !== null) head.hasReturned = true;
     if (!(await this.#emitRest(replay))) return;
     if (returned !== null && replay.misuse === null) return await this.#onReturn(replay, returned.value);

@@ -15,6 +15,12 @@ type Wait = Request & { readonly timeoutMs: number | undefined; readonly match: 
 export type SimilarWaits = Map<string, Set<RacedWait>>;
 
 export class RacedWait {
+  /** Whether `run` asked for this wait while an earlier one was open that may have lost a race. */
+  isUnclearRepeat = false;
+  /** Whether this is such an earlier wait. */
+  mayHaveLost = false;
+  /** Whether a plain `await` was waiting when the event came, as in a helper function. */
+  wasPlainlyAwaited = false;
   readonly #wait: Wait;
   /** A loser and its repeats share this mailbox, so an event that one of them takes reaches the others. */
   #shared = new Mailbox<Request>();
@@ -29,36 +35,63 @@ export class RacedWait {
     this.#calledAfter = wait.replay.last;
   }
 
+  /** The same for all waits with one type and `match`. */
+  get signature(): string {
+    return JSON.stringify([this.#wait.name, this.#wait.match]);
+  }
+
   /** Links it to the wait that it repeats. @returns what `run` gets instead of a new wait, if anything */
   join(all: SimilarWaits): Promise<never> | undefined {
-    const wait = this.#wait;
-    const { replay } = wait;
-    const signature = JSON.stringify([wait.name, wait.match]);
+    const { replay } = this.#wait;
+    const { signature } = this;
     const similar = all.get(signature) ?? new Set();
-    let isUnclear = false;
+    all.set(signature, similar);
+    const unclear: RacedWait[] = [];
     for (const earlier of similar) {
-      const [other, lost] = [earlier.#wait, earlier.#lost];
-      const isOpen = replay.open.has(other);
-      if (other.hasLost) similar.delete(earlier);
-      else if (lost !== undefined && earlier.#repeatedAfter !== replay.last && !this.#isInOtherItem(other)) {
-        earlier.#repeatedAfter = replay.last;
-        // Without timeouts, the open wait can be reused, so a long loop does not pile up waits.
-        if (isOpen && (other.timeoutMs ?? wait.timeoutMs) === undefined) return other.promise;
-        this.#shared = earlier.#shared;
-        this.#repeats = lost;
+      if (earlier.#isOver) {
         similar.delete(earlier);
-        isUnclear = false;
-        break;
-      } else if (isOpen) isUnclear ||= !this.#isBeside(earlier);
-      else if (other.use.isAwaited && lost === undefined) similar.delete(earlier);
+        continue;
+      }
+      if (this.#canRepeat(earlier)) return this.#repeat(earlier, similar);
+      if (replay.open.has(earlier.#wait) && !this.#isBeside(earlier)) unclear.push(earlier);
     }
-    all.set(signature, similar.add(this));
-    return isUnclear ? this.#onUnclear() : undefined;
+    similar.add(this);
+    if (unclear.length === 0) return undefined;
+    this.isUnclearRepeat = true;
+    for (const earlier of unclear) earlier.mayHaveLost = true;
+    return this.#onUnclear();
+  }
+
+  /** Whether no later wait can repeat this one any more. */
+  get #isOver(): boolean {
+    const wait = this.#wait;
+    if (wait.hasLost) return true;
+    return !wait.replay.open.has(wait) && wait.use.isAwaited && this.#lost === undefined;
+  }
+
+  #canRepeat(earlier: RacedWait): boolean {
+    if (earlier.#lost === undefined) return false;
+    return earlier.#repeatedAfter !== this.#wait.replay.last && !this.#isInOtherItem(earlier.#wait);
+  }
+
+  #repeat(earlier: RacedWait, similar: Set<RacedWait>): Promise<never> | undefined {
+    const { replay, timeoutMs } = this.#wait;
+    const other = earlier.#wait;
+    earlier.#repeatedAfter = replay.last;
+    // Without timeouts, the open wait can be reused, so a long loop does not pile up waits.
+    const hasTimeout = timeoutMs !== undefined || other.timeoutMs !== undefined;
+    if (replay.open.has(other) && !hasTimeout) return other.promise;
+    this.#shared = earlier.#shared;
+    this.#repeats = earlier.#lost;
+    similar.delete(earlier);
+    similar.add(this);
+    return undefined;
   }
 
   /**
    * An earlier wait inside an async function is open. Either it has lost a `Promise.race`, or a `Promise.all` still needs it. Both
    * programs make the same calls, so we cannot tell. With a `version`, `race` replaces `Promise.race`, and each wait gets its own event.
+   * If that leaves this wait without one, swallowed-events.ts holds the run at its end.
    */
   #onUnclear(): Promise<never> | undefined {
     const { replay } = this.#wait;
@@ -79,7 +112,7 @@ export class RacedWait {
 
   onTaken(taken: StoredEvent): void {
     if (this.#wait.use.hasLost && this.#shared.events.size === 0) this.#report(taken);
-    this.share(taken);
+    this.#share(taken);
   }
 
   /** Its schema has rejected the event. */
@@ -90,7 +123,14 @@ export class RacedWait {
     this.#wait.listen?.();
   }
 
-  share(taken: StoredEvent): void {
+  /** Call it just before `run` gets the event. */
+  onRead(taken: StoredEvent): void {
+    const { isAwaited, joins, looseEnds } = this.#wait.use;
+    this.wasPlainlyAwaited = isAwaited && joins === 0 && looseEnds === 0;
+    this.#share(taken);
+  }
+
+  #share(taken: StoredEvent): void {
     this.#shared.events.clear();
     this.#wait.replay.waiting.deliver(this.#shared, taken);
   }

@@ -78,7 +78,7 @@ function faultInMatch(match: unknown): string | null {
   }
 }
 
-class Wait extends Request {
+export class Wait extends Request {
   readonly timeoutMs: number | undefined;
   readonly match: Match;
   readonly raced: RacedWait = new RacedWait(this);
@@ -135,7 +135,7 @@ class Wait extends Request {
     const data = await replay.accepted(record, this.#schema, event.data, `the event of ${labelOf(this)}`);
     if (output === undefined && !replay.run.isFull) replay.run.save(record);
     for (const { taken } of this.branches) taken.push(`event ${JSON.stringify(event.id)} of ${labelOf(this)}`);
-    this.raced.share({ event, atMs, number: 0, storedAtMs: atMs, ...arrival });
+    this.raced.onRead({ event, atMs, number: 0, storedAtMs: atMs, ...arrival });
     return { value: data === undefined && event.data === undefined ? { ...event } : { ...event, data } };
   }
 }

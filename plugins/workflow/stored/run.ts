@@ -60,6 +60,8 @@ export interface RunHead
   retries?: number;
   /** See fit.ts. */
   consumed?: { readonly upTo: number; readonly putOffAfter?: number | undefined } | undefined;
+  /** A hold has reported a swallowed event. Waits that had ended by this `order` don't hold the run again. */
+  reportedUpTo?: number;
   /** What has failed the run. `step` is set for a `StepError`. */
   failure?: (ErrorRecord & { readonly step?: string | undefined }) | undefined;
   /** Tells the runs of its key apart. Absent for the first. */
