@@ -33,6 +33,8 @@ export class MockBucket {
   isVersioned = false;
   /** Between two writes to one key. */
   gapMsMin = 0;
+  /** A request is served once this resolves. */
+  delay = async (_request: MockRequest): Promise<void> => {};
   intercept = (_request: MockRequest, serve: () => MockResponse): MockResponse => serve();
   readonly server = createServer(async (incoming, outgoing) => {
     const { pathname, searchParams: query } = new URL(incoming.url ?? '', this.endpoint);
@@ -40,6 +42,7 @@ export class MockBucket {
     const body = await buffer(incoming).catch(() => null);
     if (body === null) return;
     const request = { method, key: pathname.replace('/bucket/', ''), query, headers, body };
+    await this.delay(request);
     const response = this.intercept(request, () => (request.key === '' ? this.#describe(query) : this.#serve(request)));
     outgoing.writeHead(response.status, response.headers).end(response.body);
   });

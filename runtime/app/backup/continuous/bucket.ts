@@ -15,11 +15,18 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { BackupError } from '../folder.ts';
 import { Credentials, secretsOf } from './credentials.ts';
-import { type Location, type LocationOptions, type StoredHead, UnreachableError } from './location.ts';
+import {
+  type Location,
+  type LocationOptions,
+  SILENCE_MS_MAX,
+  STALL_MS,
+  type StoredHead,
+  UnreachableError,
+} from './location.ts';
 
 const HEAD = 'head';
-/** A request fails after this long without a response, plus the time for its body at `BYTES_PER_MS_MIN`. */
-const SILENCE_MS_MAX = 10_000;
+const LOG_AGAIN_MS = 60_000;
+/** An upload gets the time that its body takes at this speed. */
 const BYTES_PER_MS_MIN = 32;
 const RETRY_AFTER_MS = [100, 500];
 /** Cloudflare R2 takes one write per second to a key, and responds to more with 429. */
@@ -57,6 +64,9 @@ export class Bucket implements Location {
   /** Empty, or ends with a slash. */
   readonly #prefix: string;
   readonly #signal: AbortSignal | undefined;
+  readonly #onStall: LocationOptions['onStall'];
+  #stallLoggedAtMs = Number.NEGATIVE_INFINITY;
+  #slowestMs = 0;
   /** Ceph matches `If-Match` only without quotes, and other stores only with them. */
   #omitsQuotes = false;
   #isThrottled = false;
@@ -77,6 +87,7 @@ export class Bucket implements Location {
     this.#url = urlOf(bucket, region, endpoint ?? variable('AWS_ENDPOINT_URL_S3') ?? variable('AWS_ENDPOINT_URL'));
     this.#prefix = folders.map((name) => `${name}/`).join('');
     this.#signal = signal;
+    this.#onStall = options.onStall;
   }
 
   async get(name: string): Promise<Buffer | null> {
@@ -140,6 +151,21 @@ export class Bucket implements Location {
     } finally {
       await this.remove(name).catch(() => undefined);
     }
+  }
+
+  async checkWrites(): Promise<void> {
+    const name = `probe-${randomUUID()}`;
+    try {
+      await this.put(name, Buffer.from(name));
+    } finally {
+      await this.remove(name).catch(() => undefined);
+    }
+  }
+
+  takeSlowestMs(): number {
+    const slowestMs = this.#slowestMs;
+    this.#slowestMs = 0;
+    return slowestMs;
   }
 
   /** @param body  differs from that of every other write */
@@ -232,7 +258,12 @@ export class Bucket implements Location {
     this.#signal?.throwIfAborted();
     const ending = new AbortController();
     const end = (): void => ending.abort(new Error('no response in time'));
-    const timer = setTimeout(end, SILENCE_MS_MAX + (body?.length ?? 0) / BYTES_PER_MS_MIN);
+    const startMs = monotonicMs();
+    const uploadMs = (body?.length ?? 0) / BYTES_PER_MS_MIN;
+    const timers = [
+      setTimeout(() => this.#logStall(), STALL_MS + uploadMs),
+      setTimeout(end, SILENCE_MS_MAX + uploadMs),
+    ];
     this.#signal?.addEventListener('abort', end);
     try {
       const response = await fetch(url, {
@@ -245,13 +276,22 @@ export class Bucket implements Location {
       const chunks: Uint8Array[] = [];
       for await (const chunk of response.body ?? []) {
         chunks.push(chunk);
-        timer.refresh();
+        for (const timer of timers) timer.refresh();
       }
       return { status: response.status, headers: response.headers, body: Buffer.concat(chunks) };
     } finally {
-      clearTimeout(timer);
+      // A timer may fire a little early.
+      const tookMs = ending.signal.aborted ? SILENCE_MS_MAX : monotonicMs() - startMs;
+      this.#slowestMs = Math.max(this.#slowestMs, tookMs);
+      for (const timer of timers) clearTimeout(timer);
       this.#signal?.removeEventListener('abort', end);
     }
+  }
+
+  #logStall(): void {
+    if (monotonicMs() - this.#stallLoggedAtMs < LOG_AGAIN_MS) return;
+    this.#stallLoggedAtMs = monotonicMs();
+    this.#onStall?.(`${this.name} has not responded to a request for ${STALL_MS / 1000} s, at ${this.#url}`);
   }
 
   #accept(response: BucketResponse): BucketResponse {

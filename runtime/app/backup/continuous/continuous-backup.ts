@@ -301,6 +301,7 @@ export class ContinuousBackup {
       // Other flags of the process may be invalid for a thread, or load the application's own modules into it.
       execArgv: process.execArgv.filter((flag) => /^--(no-)?use[-_]env[-_]proxy\b/.test(flag)),
     });
+    worker.on('message', (stall: string) => this.#log('warn', `the backup is held up: ${stall}`));
     worker.on('error', (error) => this.#log('error', `the thread of the backup has failed: ${messageOf(error)}`));
     worker.on('exit', () => {
       this.#thread = null;

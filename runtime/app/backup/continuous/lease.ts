@@ -12,14 +12,12 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { BackupError } from '../folder.ts';
 import { type ClockReading, dateMoments, readClock, type TakenAt } from './backup-clock.ts';
 import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim.ts';
-import { type Location, type StoredHead, UnreachableError } from './location.ts';
+import { type Location, SILENCE_MS_MAX, STALL_MS, type StoredHead, UnreachableError } from './location.ts';
 import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
 
 /** How long a released lease stays with its directory, so that a spare machine does not take over in the middle of a restart. */
 const RELEASED_MS = 5000;
 const RENEWALS_PER_LEASE = 3;
-/** If reading the backup's head takes this long, we count that as an outage of the store, even if the read succeeds. */
-const STALL_MS = 5000;
 /** A request of the holder may hang for 10 s after an outage (bucket.ts), which is longer than a short lease. */
 const AFTER_OUTAGE_MS_MIN = 12_000;
 
@@ -112,28 +110,35 @@ export function watchMsOf({ head, ageMs }: FoundHead, { id }: Pick<Claim, 'id'>)
   return isReleased(head) ? Math.max(0, head.validMs - ageMs) : head.validMs;
 }
 
+/** How the time since the last look at the head was spent. */
+interface SinceLastLook {
+  readonly pauseMs: number;
+  /** Waiting for the store. */
+  readonly requestMs: number;
+  /** If that took several requests: waiting for the slowest. */
+  readonly slowestMs?: number | undefined;
+}
+
 /** Counts the time in which the holder could have renewed its lease, and has not (E147). It compares no clocks of different machines. */
 export class LeaseWatch {
   #tag = '';
   #leftMs = 0;
   #hasFailed = false;
+  #lastSlowestMs = 0;
 
   /** The store has failed a request, so it may have failed the holder's too. */
   onFailure(): void {
     this.#hasFailed = true;
   }
 
-  /**
-   * @param since  how the time since the last look was spent: in a pause, and waiting for the store
-   * @returns how much longer to watch; 0: this directory may take the lease
-   */
-  look(
-    found: FoundHead,
-    claim: Pick<Claim, 'id'>,
-    since: { readonly pauseMs: number; readonly requestMs: number },
-  ): number {
+  /** @returns how much longer to watch; 0: this directory may take the lease */
+  look(found: FoundHead, claim: Pick<Claim, 'id'>, since: SinceLastLook): number {
+    const { slowestMs = since.requestMs } = since;
     const wholeMs = watchMsOf(found, claim);
-    const isAfterOutage = this.#hasFailed || since.requestMs >= STALL_MS;
+    // A request that hangs shows an outage, even if it succeeds in the end. A store that is always this slow has none.
+    const hasHung = slowestMs >= Math.min(this.#lastSlowestMs + STALL_MS, SILENCE_MS_MAX);
+    const isAfterOutage = this.#hasFailed || hasHung;
+    this.#lastSlowestMs = slowestMs;
     if (isAfterOutage && !isReleased(found.head)) this.#leftMs = Math.max(wholeMs, AFTER_OUTAGE_MS_MIN);
     else if (found.tag !== this.#tag) this.#leftMs = wholeMs;
     // A store that is slow for us is slow for the holder.

@@ -9,6 +9,11 @@
 import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { BackupError } from '../folder.ts';
 
+/** A request that has no response for this long is logged. */
+export const STALL_MS = 5000;
+/** After this long, it fails. An upload also gets time for its body. */
+export const SILENCE_MS_MAX = 10_000;
+
 export interface StoredHead {
   readonly body: Buffer;
   /** Identifies this version. */
@@ -32,6 +37,10 @@ export interface Location {
   replaceHead(body: Buffer, tag: string | null): Promise<string | null>;
   /** @throws BackupError if the store ignores the conditions of writes */
   checkConditions(): Promise<void>;
+  /** For a store that can serve reads while it fails writes. @throws BackupError if it does */
+  checkWrites?(): Promise<void>;
+  /** For a store whose calls make several requests: how long the slowest has taken since you last asked. */
+  takeSlowestMs?(): number;
   /** Whether the store keeps what is removed or replaced. */
   keepsVersions(): Promise<boolean>;
 }
@@ -43,6 +52,8 @@ export interface Traffic {
 
 export interface LocationOptions extends Pick<BackupSettings, 'to' | 'endpoint' | 'region' | 'credentials'> {
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** Gets a line for the log if a bucket hangs, at most once per minute. */
+  readonly onStall?: (message: string) => void;
   /** Ends all requests. */
   readonly signal?: AbortSignal | undefined;
 }

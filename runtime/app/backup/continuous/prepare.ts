@@ -97,11 +97,12 @@ export async function isLeasedElsewhere(options: PrepareOptions): Promise<boolea
 }
 
 async function withLocation<Result>(
-  { config: { dataDir }, settings, env, signal }: PrepareOptions,
+  { config: { dataDir }, settings, env, log, signal }: PrepareOptions,
   use: (location: Location) => Promise<Result>,
 ): Promise<Result> {
+  const onStall = (message: string): void => log('warn', `the start waits for its backup: ${message}`);
   try {
-    return await use(await openLocation({ ...settings, env, signal }));
+    return await use(await openLocation({ ...settings, env, onStall, signal }));
   } catch (cause) {
     signal?.throwIfAborted();
     if (!(cause instanceof BackupError) && !isSystemError(cause)) throw cause;
@@ -216,13 +217,17 @@ class LeaseWaiter {
   async isFree(found: FoundHead, claim: Claim): Promise<boolean> {
     const { head } = found;
     const isEager = this.#options.isStandby?.() === true;
-    const since = { pauseMs: this.#pauseMs, requestMs: monotonicMs() - this.#resumedMs };
+    const since = {
+      pauseMs: this.#pauseMs,
+      requestMs: monotonicMs() - this.#resumedMs,
+      slowestMs: this.#location.takeSlowestMs?.(),
+    };
     const waitMs = this.#watch.look(found, claim, since);
     [this.#pauseMs, this.#resumedMs] = [0, monotonicMs()];
     if (waitMs === 0 || (isEager && isReleased(head))) return true;
     if (this.#named !== head.holder) this.#tell(head, { needsAdvice: !isEager && !isReleased(head) });
     // The renewal is overdue, and a store may serve reads while it fails writes.
-    if (waitMs < head.validMs / 2 && !isReleased(head)) await this.#location.checkConditions();
+    if (waitMs < head.validMs / 2 && !isReleased(head)) await this.#location.checkWrites?.();
     const pauseMs = Math.min(waitMs, isEager ? STANDBY_POLL_MS : POLL_MS, head.validMs / 4);
     await pause(pauseMs, undefined, { signal: this.#options.signal });
     [this.#pauseMs, this.#resumedMs] = [pauseMs, this.#resumedMs + pauseMs];

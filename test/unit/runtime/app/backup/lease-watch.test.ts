@@ -49,6 +49,15 @@ t(
   },
 );
 
+t('a store that is always slow has no outage, unless its requests time out', () => {
+  const getsFree = (slowestMs: number): boolean => {
+    const watch = new LeaseWatch();
+    const since = { pauseMs: 2000, requestMs: 8 * slowestMs, slowestMs };
+    return Array.from({ length: 10 }, () => watch.look(found(), STANDBY, since)).includes(0);
+  };
+  assert.equal([700, 7000, 10_000].map(getsFree), [true, true, false]);
+});
+
 t('a directory takes its own lease at once, also after an outage', () => {
   const watch = new LeaseWatch();
   watch.onFailure();
