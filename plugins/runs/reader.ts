@@ -25,6 +25,8 @@ export interface RunReader {
   current(key: CurrentKey, events: readonly Delivery[]): WorkflowRun | undefined;
   /** From what is committed. A start that the key may have forgotten counts as its latest. @returns only the number of a replaced run */
   outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
+  /** What a wait for this open run depends on. Without it, each change of the key leads to a read. */
+  endDependsOn?(key: CurrentKey, run: number): Reading['dependsOn'];
   /** From what is committed. Undefined if the key's state is not a run. */
   listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
 }
@@ -113,7 +115,10 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
   const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
   const outcome = outcomeOf(reader, key, wanted);
-  if (outcome.status === 'open') return stillOpen({ ...outcome, wanted: { run: outcome.run } });
+  if (outcome.status === 'open') {
+    const reading = stillOpen({ ...outcome, wanted: { run: outcome.run } });
+    return { ...reading, dependsOn: reader.endDependsOn?.(key, outcome.run) };
+  }
   if (outcome.status === 'missing' && wanted.run !== undefined)
     return { value: { status: 'cancelled', run: wanted.run, error: 'its key was erased, or its keepMs is over' } };
   const { entry, ...rest } = outcome;

@@ -5,6 +5,7 @@ import { deserialize, serialize } from 'node:v8';
 import type { StandardSchema } from '../../core/hooks/index.ts';
 import { propertiesOf, UsageError } from './errors.ts';
 import { noteCopy } from './large-copies.ts';
+import { plainSizeOf } from './plain-json.ts';
 
 /** It leaves room for the rest of an entry. */
 const VALUE_BYTES_MAX = 4_000_000;
@@ -84,6 +85,16 @@ export function asStored(whole: unknown, what: string, warn?: (text: string) => 
   throw new UsageError(
     `${what} is too large, with over ${VALUE_BYTES_MAX} bytes: store it elsewhere, and use its address`,
   );
+}
+
+/** Like `asStored`, for what a task returns. The runtime copies that, so plain data needs no copy here. */
+export function asTaskResult(whole: unknown, what: string, warn?: (text: string) => void): unknown {
+  try {
+    if (plainSizeOf(whole) <= VALUE_BYTES_MAX) return whole;
+  } catch {
+    // A getter has thrown, which `asStored` reports.
+  }
+  return asStored(whole, what, warn);
 }
 
 function lostIn(value: unknown): string | null {

@@ -1,11 +1,11 @@
 /** What a handle reads of a workflow's key. It cannot call `run`, so it previews only what an unhandled start or cancel is sure to do. */
 
-import type { CurrentKey, Delivery, LabelSettings } from '../../core/hooks/index.ts';
+import type { CurrentKey, Delivery, LabelSettings, Reading } from '../../core/hooks/index.ts';
 import { COMMANDS, type Conditions, cancelText, dueAtMsOf, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { runIdOf } from '../runs/ids.ts';
 import { isComplete, type KeyStarts, runOfStart } from '../runs/known-starts.ts';
-import { lostOutcome } from '../runs/outcomes.ts';
+import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { issueInRun } from '../runs/run-schema.ts';
@@ -30,8 +30,17 @@ export function readerOf(workflow: Definition): RunReader {
       return run && { ...run, phase: phaseOf(run, key) };
     },
     outcomeOf: (key, wanted) => committedOutcome(workflow, key, wanted),
+    endDependsOn,
     listed,
   };
+}
+
+/** A run's end changes its label. If the same commit begins the key's next run, the label stays, and the outcome gets an entry. */
+function endDependsOn({ state, labels }: CurrentKey, run: number): Reading['dependsOn'] {
+  const isCurrentRun = isHead(state) && run === (state.number ?? 0);
+  const { status } = labels;
+  if (!isCurrentRun || (status !== 'running' && status !== 'held')) return undefined;
+  return { status, entry: outcomeEntry(run) };
 }
 
 function listed({ state, labels }: CurrentKey): ReturnType<RunReader['listed']> {

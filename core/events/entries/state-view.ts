@@ -3,7 +3,7 @@
 import type { Delivery, EmittedEvent } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
 import type { Labels } from '../labels/labels.ts';
-import type { KeyChange, KeyRecord } from '../state/key-record.ts';
+import { type KeyChange, type KeyRecord, labelsTextOf } from '../state/key-record.ts';
 import type { KeyStore } from '../state/key-store.ts';
 import type { StoreRecord } from '../state/record-format.ts';
 import { isTaskNote, namesIn, refRange, type TaskStage, taskIn } from '../tasks/task-record.ts';
@@ -58,6 +58,8 @@ export interface Reading {
   readonly value: unknown;
   /** Set if the response is not final: the query for the next read, after the key has changed. */
   readonly next?: unknown;
+  /** @internal With `next`: the response stays the same while the key keeps this label `status`, and nothing writes this entry. */
+  readonly dependsOn?: { readonly status: string; readonly entry: string } | undefined;
 }
 
 /** Translates between what a handler stores and what programs see. Its methods are synchronous, and run on the main thread. */
@@ -108,6 +110,13 @@ function viewedTask(records: KeyStore, key: string, name: string): ViewedTask | 
 /** The key whose view this note may change, or null. */
 export function viewedKeyOf(record: StoreRecord): string | null {
   return record.type === 'note' && isTaskNote(record.name) ? namesIn(record.name).key : keyOfEntryRecord(record);
+}
+
+/** Whether this record of a key changes what a response depends on. It does not parse the key's state. */
+export function outdates(record: StoreRecord, { status, entry }: NonNullable<Reading['dependsOn']>): boolean {
+  if (record.type !== 'key') return record.type === 'note' && record.name.endsWith(`/${entry}`);
+  const labels: Labels = JSON.parse(labelsTextOf(record.text) || '{}');
+  return labels.status !== status;
 }
 
 export function shownState(view: StateView, key: ViewedKey): unknown {

@@ -12,6 +12,7 @@ import type { StepCall, StepRetry, WithGet } from '../../runs/context.ts';
 import { messageOf, UsageError } from '../../runs/errors.ts';
 import { dueTurn } from '../../runs/large-copies.ts';
 import { faultInName } from '../../runs/options.ts';
+import { copyOfParsed } from '../../runs/plain-json.ts';
 import { idOf, labelOf, type StepName } from '../../runs/run-state.ts';
 import { type Branch, noteAwake, scopes, type Warn } from '../../runs/scope.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../../runs/values.ts';
@@ -96,7 +97,7 @@ export abstract class Request implements StepName {
 
   /** What `run` gets once it is done. */
   read({ result }: StoredStep): Outcome | Promise<Outcome> {
-    return { value: copyOf(result) };
+    return { value: copyOfParsed(result) };
   }
 }
 

@@ -26,7 +26,7 @@ import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../../runs/error
 import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { type Scope, scopes } from '../../runs/scope.ts';
-import { asStored, copyOf } from '../../runs/values.ts';
+import { asTaskResult, copyOf } from '../../runs/values.ts';
 import type { StepOptions } from '../context.ts';
 import { type Replay, Request } from '../replay/replay.ts';
 import type { Run, StoredStep } from '../stored/run.ts';
@@ -91,7 +91,7 @@ export class Step extends Request {
     const label = labelOf(record);
     try {
       const value = await this.#call({ warn, inside: label }, () => this.#action(this.#contextOf(record, task)));
-      return asStored(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
+      return asTaskResult(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
       if (!isTriedAgain(task, error, taskOf(this.options, record)))
         throw this.replay.run.rules.holdsErrors ? marked(error) : error;

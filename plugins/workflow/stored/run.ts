@@ -15,6 +15,7 @@ import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from
 import type { Askers } from '../../runs/callers.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
 import type { KeptOutcomes } from '../../runs/outcomes.ts';
+import { plainSizeOf } from '../../runs/plain-json.ts';
 import { type Refusal, showsRefusal } from '../../runs/refused-start.ts';
 import {
   type EarlyEvent,
@@ -251,6 +252,8 @@ export class Run {
   readonly #events: EmittedEvent[] = [];
   readonly #created = new Set<StoredStep>();
   #changedBytes = 0;
+  /** A turn saves a step several times, and measures its result once. */
+  #measured: { readonly result: unknown; readonly bytes: number } | undefined;
   /** The entries of a replaced run that are still stored. */
   readonly #leftovers: string[] = [];
 
@@ -369,7 +372,7 @@ export class Run {
     const isNew = (status !== 'abandoned' && step.kind !== 'emit') || step.hasLost;
     const cleared = { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined };
     if (step.sent !== undefined) Object.assign(step, { sent: undefined, sentAs: undefined });
-    this.head.bytes += sizeOf(fields?.result);
+    this.head.bytes += this.#sizeOfResult(fields?.result);
     this.save(Object.assign(step, { status, order, isNew, endedAtMs: this.nowMs }, cleared, fields));
   }
 
@@ -400,7 +403,7 @@ export class Run {
   save(step: StoredStep): StoredStep {
     this.#index(step);
     this.#entries.set(entryName('step', step), step);
-    this.#changedBytes += sizeOf(step.result) + sizeOf(step.output) + sizeOf(step.checkpoint);
+    this.#changedBytes += this.#sizeOfResult(step.result) + sizeOf(step.output) + sizeOf(step.checkpoint);
     return step;
   }
 
@@ -522,6 +525,14 @@ export class Run {
 
   get #nextToken(): string {
     return this.#series + this.#commits.toString(36);
+  }
+
+  #sizeOfResult(result: unknown): number {
+    if (result === undefined) return 0;
+    if (this.#measured !== undefined && this.#measured.result === result) return this.#measured.bytes;
+    const bytes = plainSizeOf(result) || sizeOf(result);
+    this.#measured = { result, bytes };
+    return bytes;
   }
 
   #index(step: StoredStep): void {

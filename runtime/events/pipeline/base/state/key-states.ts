@@ -49,6 +49,9 @@ export interface KeySelection {
   readonly limit: number;
 }
 
+/** Why a key may have changed. `work`: a call or a task of it has begun or ended. `loaded`: its store is new, or has been loaded. */
+export type Touch = StoreRecord | 'published' | 'work' | 'loaded';
+
 interface Watcher {
   next(json: string | undefined): void;
   error(error: unknown): void;
@@ -70,7 +73,7 @@ export class KeyStates {
   readonly storedName: string;
   readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
-  readonly #touchListeners = new Map<string, Set<Observer<void>>>();
+  readonly #touchListeners = new Map<string, Set<Observer<Touch>>>();
   readonly #comparers = new Set<Comparer>();
   readonly #ending = sharedAbort();
   #store: PipelineStore;
@@ -99,7 +102,7 @@ export class KeyStates {
     const sendAll = (): void => {
       for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
       if (this.#hasObservers) this.#follow();
-      for (const key of this.#touchListeners.keys()) this.#touch(key);
+      for (const key of this.#touchListeners.keys()) this.#touch(key, 'loaded');
       for (const readers of this.#streamReaders.values()) for (const reader of readers) reader.next('removed');
     };
     // A key that changes its partition has two records in one commit, so the store says which one counts.
@@ -118,7 +121,7 @@ export class KeyStates {
     };
     this.#store = store;
     this.#view = view;
-    store.touch = (key) => this.#touch(key);
+    store.touch = (key, why) => this.#touch(key, why ?? 'work');
     this.#listenToCommits();
     this.#stopListening();
     this.#stopListening = store.listen({
@@ -126,7 +129,7 @@ export class KeyStates {
         if (this.#streamReaders.size > 0) this.#wakeStreamReaders(record);
         if (this.#watchers.size + this.#touchListeners.size === 0) return;
         const key = this.#keyOf(record);
-        if (key !== null) this.#touch(key);
+        if (key !== null) this.#touch(key, record);
         if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
         if (view === undefined) return tell(key);
         // A view reads several records, so it waits for the rest of the commit.
@@ -178,7 +181,7 @@ export class KeyStates {
   }
 
   /** @internal Emits when the key may have changed, also in the middle of a commit, and for `PipelineStore.touch`. It ends like `stateOf$`. */
-  touches$(key: string): Observable<void> {
+  touches$(key: string): Observable<Touch> {
     return this.#observe(this.#touchListeners, key);
   }
 
@@ -196,8 +199,8 @@ export class KeyStates {
     });
   }
 
-  #touch(key: string): void {
-    for (const listener of this.#touchListeners.get(key) ?? []) listener.next();
+  #touch(key: string, touch: Touch): void {
+    for (const listener of this.#touchListeners.get(key) ?? []) listener.next(touch);
   }
 
   /** @internal Emits what `compare` finds for each key of each later commit. It ends like `stateOf$`. */

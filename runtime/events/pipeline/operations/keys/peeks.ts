@@ -6,6 +6,7 @@
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import {
   type CurrentKey,
+  outdates,
   type Reading,
   type StateView,
   viewedKey,
@@ -21,7 +22,7 @@ import { namesIn, type TaskStage } from '../../../../../core/events/tasks/task-r
 import { Observable } from '../../../../kit/rxjs.ts';
 import { withAnySignal } from '../../../../kit/shared-abort.ts';
 import { systemTimer } from '../../../shared/seams.ts';
-import type { KeyStates } from '../../base/state/key-states.ts';
+import type { KeyStates, Touch } from '../../base/state/key-states.ts';
 import type { Whole } from '../../key-features/streams/follow-stream.ts';
 import type { UnreadEvents } from '../../key-features/unhandled/unhandled-events.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -54,6 +55,14 @@ interface Probe {
   scanned?: { readonly sink: Sink; readonly unread: UnreadEvents } | undefined;
   /** Whether the last read has found unhandled events. */
   hasUnhandled?: boolean;
+  /** What the last response depends on, if the view has said so. */
+  dependsOn?: Reading['dependsOn'];
+}
+
+/** Whether the key has to be read again. Unhandled events always count, because a stop waits for those of a waiting caller. */
+function needsRead({ dependsOn, hasUnhandled }: Probe, touch: Touch): boolean {
+  if (dependsOn === undefined || hasUnhandled) return true;
+  return typeof touch === 'string' ? touch !== 'work' : outdates(touch, dependsOn);
 }
 
 /** The reads of one pipeline. It costs nothing to create. */
@@ -90,7 +99,12 @@ export class Peeks {
     const stopTimer = startTimer(waitMs, changes.end);
     try {
       for (let asked = query; ; ) {
-        const { value, next } = await this.#read(probe, (current) => this.#answer(current, asked));
+        const { value, next } = await this.#read(probe, (current) => {
+          const reading = this.#answer(current, asked);
+          // Set during the read, so that it covers exactly the changes after it.
+          probe.dependsOn = reading.dependsOn;
+          return reading;
+        });
         caller.waitsForEvents(probe.hasUnhandled === true);
         if (next === undefined || !(await changes.next())) return { value, waitedMs: clock.elapsedMs() - sinceMs };
         asked = next;
@@ -260,9 +274,9 @@ export class Peeks {
   }
 
   #answer(key: CurrentKey, query: unknown): Reading {
-    const { value, next } = this.#reader()(key, query);
+    const { value, next, dependsOn } = this.#reader()(key, query);
     // As JSON, so that a call has the same result in every process.
-    return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next };
+    return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next, dependsOn };
   }
 
   #reader(): NonNullable<StateView['read']> {
@@ -290,7 +304,10 @@ export class Peeks {
       due.errors.push(error);
       onEnd();
     };
-    const touches = this.#states.touches$(probe.key).subscribe({ next: onChange, error: onError, complete: onEnd });
+    const onTouch = (touch: Touch): void => {
+      if (needsRead(probe, touch)) onChange();
+    };
+    const touches = this.#states.touches$(probe.key).subscribe({ next: onTouch, error: onError, complete: onEnd });
     return {
       async next(): Promise<boolean> {
         const polls = probe.hasUnhandled && probe.scanned?.unread.partition.isOwn === false;

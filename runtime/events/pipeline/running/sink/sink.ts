@@ -546,7 +546,7 @@ export class Sink implements IntakeReader {
         const key = keyOf(event);
         if (key === null) continue;
         this.bars.onPublished(key, event);
-        store.touch(key);
+        store.touch(key, 'published');
       }
     };
     topic.listeners.add(onPublished);
