@@ -7,7 +7,7 @@
 
 import type { App } from '../../runtime/app/index.ts';
 import type { Prng } from '../simulation/prng.ts';
-import type { History } from './auditor/history.ts';
+import type { Failure, History, Trouble } from './auditor/history.ts';
 import type { Clock, Computer, Thread } from './machine/contracts.ts';
 import type { Network } from './machine/network.ts';
 
@@ -149,7 +149,7 @@ export type News =
   | { readonly type: 'starting' | 'ready' | 'stopping'; readonly running: Running }
   | { readonly type: 'ended'; readonly running: Running; readonly how: 'stopped' | 'killed' }
   | { readonly type: 'log'; readonly running: Running; readonly level: string; readonly text: string }
-  | { readonly type: 'fault' | 'healed'; readonly kind: string }
+  | ({ readonly type: 'failed'; readonly running: Running } & Pick<Failure, 'of' | 'began' | 'error'>)
   | { readonly type: 'clock'; readonly byMs: number }
   /** A backup has all that was acknowledged before it began, and nothing that was called after it ended. */
   | { readonly type: 'backup-begins' | 'backup-ends'; readonly backup: number }
@@ -163,6 +163,12 @@ export interface Auditor {
   /** Defines the app in a new process, without starting it. */
   program(host: Host): Program;
   hear(news: News): void;
+  /**
+   * Notes a fault as it strikes. It excuses nothing in a process that it does not touch.
+   * @param touches  gets the main thread of each process that lives during the fault
+   * @returns a function that notes its end
+   */
+  strike(kind: Trouble['kind'], touches: (thread: Thread) => boolean): () => void;
   /** Called once all steps have ended and all services are ready. @throws Violation */
   finish(): Promise<void>;
 }

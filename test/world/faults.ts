@@ -33,8 +33,10 @@ function ambush({ clock }: World, computer: Computer, step: number, crash: () =>
   });
 }
 
-async function cutPower({ site, clock }: World, computer: Computer, downMs: number): Promise<void> {
+async function cutPower({ site, clock, auditor }: World, computer: Computer, downMs: number): Promise<void> {
+  const end = auditor.strike('power-cut', (thread) => thread.computer === computer);
   computer.cutPower();
+  end();
   const there = site.services.filter((one) => one.computer === computer);
   await Promise.all(there.map((one) => one.restart('kill', () => clock.sleep(downMs))));
 }
@@ -107,9 +109,13 @@ export const FAULTS: StepKinds = {
     play({ service, atStep, downMs }, world) {
       const own = serviceOf(world, service);
       return ambush(world, own.computer, atStep, async () => {
-        const workers = own.running?.host.thread.workers ?? [];
-        workers[downMs % workers.length]?.kill();
+        const main = own.running?.host.thread;
+        const victim = main?.workers[downMs % main.workers.length];
+        if (victim === undefined) return;
+        const end = world.auditor.strike('replica-crash', (thread) => thread === main);
+        victim.kill();
         await world.clock.sleep(1000);
+        end();
       });
     },
   }),
@@ -132,11 +138,13 @@ export const FAULTS: StepKinds = {
       const { disk } = serviceOf(world, service).computer;
       const fillers = FILLERS.get(disk) ?? new Set();
       const own = { leftBytes };
+      const end = world.auditor.strike('full-disk', ({ computer }) => computer.disk === disk);
       FILLERS.set(disk, fillers.add(own));
       fill(disk, fillers);
       await world.clock.sleep(ms);
       fillers.delete(own);
       fill(disk, fillers);
+      end();
     },
   }),
   /** As with a suspended machine, or a long collection of garbage. */
@@ -145,8 +153,12 @@ export const FAULTS: StepKinds = {
     weight: 0.5,
     pick: (chance) => ({ service: chance.below(2), ms: chance.pick([300, 3000, chance.between(5000, 60_000)]) }),
     async play({ service, ms }, world) {
-      serviceOf(world, service).running?.host.thread.freeze(ms);
+      const main = serviceOf(world, service).running?.host.thread;
+      if (main === undefined) return;
+      const end = world.auditor.strike('freeze', (thread) => thread === main);
+      main.freeze(ms);
       await world.clock.sleep(ms);
+      end();
     },
   }),
   /** The computer comes back from a power cut with a clock that is behind. */

@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { Prng } from '../simulation/prng.ts';
+import { type Leniency, leniencyOf } from './auditor/leniency.ts';
 import { type Auditor, type Site, type Step, type Story, Violation, type World } from './contracts.ts';
 import { WorldClock } from './machine/clock.ts';
 import { WorldComputer } from './machine/computer.ts';
@@ -23,6 +24,8 @@ export interface Result {
   readonly digest: string;
   /** The operations and faults that have overlapped, as `pairOf` names them. */
   readonly pairs: ReadonlySet<string>;
+  /** Absent if the story has failed. */
+  readonly leniency?: Leniency | undefined;
   readonly worldMs: number;
   readonly tasks: number;
 }
@@ -41,6 +44,7 @@ class Play {
   readonly #transcript = createHash('sha1');
   readonly #open = new Set<Step>();
   readonly #pairs = new Set<string>();
+  #leniency: Leniency | undefined;
   /** Undefined until it is over. */
   #failure: Violation | null | undefined;
 
@@ -61,7 +65,7 @@ class Play {
       return this.#failure !== undefined;
     }, this.#fail);
     const [failure, digest] = [this.#failure ?? null, this.#transcript.digest('base64')];
-    return { failure, digest, pairs: this.#pairs, worldMs: clock.nowMs, tasks: clock.tasks };
+    return { failure, digest, pairs: this.#pairs, leniency: this.#leniency, worldMs: clock.nowMs, tasks: clock.tasks };
   }
 
   async #play(): Promise<void> {
@@ -90,6 +94,7 @@ class Play {
     this.#note('the auditor finishes');
     clock.later(FINISH_MS, () => this.#end(new Violation('the auditor never ends', 'one of its calls hangs')));
     await world.auditor.finish();
+    this.#leniency = leniencyOf(world.auditor.history);
   }
 
   async #build(): Promise<{ readonly world: World; readonly services: readonly AppService[] }> {
@@ -118,10 +123,8 @@ class Play {
     this.#open.add(step);
     // A step that is over at once has found nothing to do.
     if (type !== 'work') this.#clock.later(0, () => this.#notePairs());
-    if (type === 'fault') world.auditor.hear({ type: 'fault', kind: step.kind });
     await play(step.args, world);
     this.#open.delete(step);
-    if (type === 'fault') world.auditor.hear({ type: 'healed', kind: step.kind });
     if (type !== 'work') this.#note(`${step.kind} is over`);
   }
 

@@ -3,6 +3,7 @@
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
+import { describeLeniency, type Leniency } from './auditor/leniency.ts';
 import type { Story } from './contracts.ts';
 import { pairOf } from './play.ts';
 import { Player } from './player.ts';
@@ -34,6 +35,7 @@ export class Runner {
   readonly #player = new Player();
   readonly #seedsByCause = new Map<string, number[]>();
   readonly #reached = new Set<string>();
+  readonly #leniencies: Leniency[] = [];
   readonly #totals = { seeds: 0, failed: 0, first: Number.NaN, last: Number.NaN, worldMs: 0, tasks: 0 };
 
   constructor(options: RunnerOptions) {
@@ -50,6 +52,7 @@ export class Runner {
     await this.#play(story, flags);
     await this.#player.close();
     this.#printTotals();
+    console.log(describeLeniency(this.#leniencies).join('\n'));
     return this.#totals.failed === 0;
   }
 
@@ -75,10 +78,14 @@ export class Runner {
 
   async #play(story: Story, flags: string): Promise<void> {
     const [{ trace, twice }, totals, { seed }] = [this.#options, this.#totals, story];
-    const { failure, digest, pairs, worldMs, tasks } = await this.#player.play(story, trace ? console.log : undefined);
+    const { failure, digest, pairs, leniency, worldMs, tasks } = await this.#player.play(
+      story,
+      trace ? console.log : undefined,
+    );
     const differs = twice && (await this.#player.play(story)).digest !== digest;
     const cause = differs ? 'a second play differs' : failure?.rule;
     for (const pair of pairs) this.#reached.add(pair);
+    if (leniency !== undefined) this.#leniencies.push(leniency);
     if (totals.seeds++ === 0) totals.first = seed;
     totals.last = seed;
     totals.worldMs += worldMs;
@@ -117,6 +124,7 @@ export class Runner {
     this.#printTotals();
     for (const [cause, seeds] of this.#seedsByCause)
       console.log(`  ${seeds.length} × ${cause}: ${seeds.slice(0, SEEDS_SHOWN).join(' ')}`);
+    console.log(describeLeniency(this.#leniencies).join('\n'));
     const lines = missingPairs(site === undefined ? Object.keys(SITES) : [site], this.#reached);
     console.log(`Pairs of operation and fault that no seed has reached:${lines.length === 0 ? ' none' : ''}`);
     for (const line of lines) console.log(`  ${line}`);

@@ -1,18 +1,6 @@
 /** Runs the app in one process after another, as a service manager does. */
 
-import { meetsOutage } from './auditor/history.ts';
-import {
-  type Auditor,
-  type Host,
-  type Library,
-  type Outcome,
-  type Program,
-  type Running,
-  type Service,
-  type Site,
-  Violation,
-  type World,
-} from './contracts.ts';
+import type { Auditor, Host, Library, Outcome, Program, Running, Service, Site, World } from './contracts.ts';
 import type { Computer, Thread } from './machine/contracts.ts';
 
 /** A process that has ended by itself, or could not start, is started again after this time. */
@@ -129,7 +117,7 @@ export class AppService implements Service {
     this.startFailure = outcome.type === 'threw' ? outcome.error : null;
     if (outcome.type === 'returned') return this.#enter(life, 'ready');
     life.host.log('error', `the start has failed: ${outcome.error}`);
-    this.#failWithoutOutage('a start fails only in an outage', began, String(outcome.error));
+    this.#noteFailure(life, 'start', began, String(outcome.error));
     life.host.thread.kill();
   }
 
@@ -140,25 +128,21 @@ export class AppService implements Service {
     const { clock } = this.#parts;
     const began = clock.nowMs;
     clock.later(STOP_MS, () => {
-      if (thread.isAlive) this.#failWithoutOutage('a stop hangs only in an outage', began, nameOf(thread));
+      if (thread.isAlive) this.#noteFailure(life, 'stop', began, 'it hangs');
       thread.kill();
     });
     const outcome = await life.call(({ app }) => app.stop());
     if (outcome.type === 'threw') {
       log('error', `the stop has failed: ${outcome.error}`);
-      this.#failWithoutOutage('a stop fails only in an outage', began, String(outcome.error));
+      this.#noteFailure(life, 'stop', began, String(outcome.error));
     }
-    if (outcome.type === 'returned' && outcome.value) life.state = 'stopped';
+    // A stop that has given up on a call is orderly too, so it excuses no repeat of other work.
+    if (outcome.type === 'returned') life.state = 'stopped';
     thread.kill();
   }
 
-  /** The clock fails the seed with what a task throws. */
-  #failWithoutOutage(rule: string, began: number, detail: string): void {
-    const { clock, auditor } = this.#parts;
-    if (meetsOutage(auditor().history, { began, ended: clock.nowMs })) return;
-    clock.later(0, () => {
-      throw new Violation(rule, detail);
-    });
+  #noteFailure(running: Life, of: 'start' | 'stop', began: number, error: string): void {
+    this.#parts.auditor().hear({ type: 'failed', running, of, began, error });
   }
 
   #enter(life: Life, state: 'starting' | 'ready' | 'stopping'): void {

@@ -15,7 +15,9 @@ import type {
   Save,
   Span,
   Survey,
+  Trouble,
 } from '../../world/auditor/history.ts';
+import { describeLeniency, leniencyOf } from '../../world/auditor/leniency.ts';
 
 const key = 'acme/ada';
 const WORK = { waitMs: 0, mishap: 'none' } as const;
@@ -41,7 +43,8 @@ class Script {
   readonly attempts: Attempt[] = [];
   readonly saves: Save[] = [];
   readonly surveys: Survey[] = [];
-  readonly troubles: History['troubles'][number][] = [];
+  readonly failures: History['failures'][number][] = [];
+  readonly troubles: Trouble[] = [];
   readonly restores: History['restores'][number][] = [];
   readonly lives: History['lives'][number][] = [];
   readonly isAlone = true;
@@ -50,7 +53,7 @@ class Script {
   readonly growths = [];
   readonly moves = [];
   readonly warnings: History['warnings'][number][] = [];
-  readonly onKafkaSince = Infinity;
+  onKafkaSince = Infinity;
   hasSchedule = false;
   hasConsumer = false;
   parks = false;
@@ -62,7 +65,25 @@ class Script {
   }
 
   call<Name extends keyof Calls>(name: Name, given: Calls[Name][0], more: Partial<Call<Name>> = {}): void {
-    this.calls.push({ name, given, pipeline: 'ledger', key, outcome: 'acknowledged', ...this.next(), ...more });
+    this.calls.push({
+      name,
+      given,
+      pipeline: 'ledger',
+      key,
+      process: 1,
+      outcome: 'acknowledged',
+      ...this.next(),
+      ...more,
+    });
+  }
+
+  strike(kind: Trouble['kind'], span = this.next(), process = 1): void {
+    this.troubles.push({ kind, processes: [process], ...span });
+  }
+
+  reject(error: string, ms = 1): void {
+    const span = this.next(ms);
+    this.call('redrive', {}, { ...span, outcome: 'unknown', rejection: { error, at: span.ended } });
   }
 
   warn(text: string): void {
@@ -437,7 +458,7 @@ const CASES: Record<string, Record<string, Case>> = {
     'no job after a fault'(s, isBroken) {
       s.hasSchedule = true;
       s.work('a', 'run', { pipeline: 'tick' });
-      if (isBroken) s.troubles.push(s.next());
+      if (isBroken) s.strike('death');
       s.rest();
     },
   },
@@ -529,7 +550,7 @@ const CASES: Record<string, Record<string, Case>> = {
   'a consumer repeats an event only after a fault': {
     'a repeat'(s, isBroken) {
       s.work('a', 'consume');
-      if (!isBroken) s.troubles.push(s.next());
+      if (!isBroken) s.strike('death');
       s.work('a', 'consume');
     },
   },
@@ -537,14 +558,14 @@ const CASES: Record<string, Record<string, Case>> = {
     'one that takes the last space': (s, isBroken) =>
       s.saves.push({ id: 'a', freeBytes: isBroken ? 2 ** 20 : 2 ** 30, ...s.next() }),
     'one that fails'(s, isBroken) {
-      if (!isBroken) s.troubles.push(s.next());
+      if (!isBroken) s.strike('death');
       s.saves.push({ id: 'a', freeBytes: 0, error: 'ENOSPC', ...s.next() });
     },
   },
   'a valid call does not fail with a mistake in the code': {
-    'a TypeError': (s, isBroken) => {
-      s.troubles.push({ began: 0, ended: 9 });
-      s.call('redrive', {}, { outcome: 'unknown', rejection: { error: isBroken ? 'TypeError' : 'Error', at: 9 } });
+    'a TypeError'(s, isBroken) {
+      s.strike('freeze');
+      s.reject(isBroken ? 'TypeError' : 'Error', 5000);
     },
   },
   'a read writes nothing': { 'a write': (s, isBroken) => s.rest({ written: Number(isBroken) }) },
@@ -571,7 +592,7 @@ const CASES: Record<string, Record<string, Case>> = {
     'a long wait without a fault'(s, isBroken) {
       s.work('a', 'task', { how: 'threw' });
       const wait = s.next(20_000);
-      if (!isBroken) s.troubles.push(wait);
+      if (!isBroken) s.strike('freeze', wait);
       s.work('a', 'task');
     },
   },
@@ -583,9 +604,52 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'a job, step or task that has returned runs again only after a fault': {
+    'a repeat after the death of another process'(s, isBroken) {
+      s.work('a', 'run');
+      s.strike('death', s.next(), isBroken ? 2 : 1);
+      s.work('a', 'run', { process: 3 });
+    },
+    'a repeat of an outcome that had time to be stored'(s, isBroken) {
+      s.work('a', 'run');
+      const wait = s.next(5000);
+      if (!isBroken) s.strike('full-disk', wait);
+      s.strike('death');
+      s.work('a', 'run', { process: 2 });
+    },
+    'a repeat after an outage in which nobody can take over'(s, isBroken) {
+      s.onKafkaSince = isBroken ? Infinity : 0;
+      s.work('a', 'run');
+      s.strike('freeze', s.next(20_000));
+      s.work('a', 'run');
+    },
+    'a takeover after a short outage'(s, isBroken) {
+      s.onKafkaSince = 0;
+      s.work('a', 'run');
+      s.strike('freeze', s.next(isBroken ? 3000 : 20_000));
+      s.work('a', 'run', { process: 2 });
+    },
+    'a repeat after an orderly stop'(s, isBroken) {
+      s.work('a', 'run');
+      const stop = s.next();
+      s.lives.push({ began: 0, readyAt: 0, ended: stop.began, goneAt: stop.ended });
+      if (!isBroken) s.strike('full-disk', stop);
+      s.work('a', 'run', { process: 2 });
+    },
+    'a repeat of what the backup has'(s, isBroken) {
+      s.work('a', 'run');
+      if (isBroken) s.next(5000);
+      s.restores.push({ backup: s.next(), at: s.next().began });
+      s.work('a', 'run', { process: 2 });
+    },
+    'a task whose event a seek has not repeated'(s, isBroken) {
+      s.post('a', { task });
+      s.work('a', 'handle task');
+      s.call('seek', { to: 'back' });
+      s.work('a', isBroken ? 'task' : 'handle task');
+    },
     'a repeat in a calm world'(s, isBroken) {
       s.work('a', 'run');
-      if (!isBroken) s.troubles.push(s.next());
+      if (!isBroken) s.strike('death');
       s.work('a', 'run');
     },
   },
@@ -609,18 +673,42 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'a call rejects only as the manual says': {
-    'an error in a calm world'(s, isBroken) {
-      if (!isBroken) s.troubles.push({ began: 0, ended: 9 });
-      s.call('redrive', {}, { outcome: 'unknown', rejection: { error: 'Error: no', at: 9 } });
+    'an error in the outage of another process'(s, isBroken) {
+      s.strike('broker-outage', s.next(), isBroken ? 2 : 1);
+      s.reject('ECONNREFUSED');
+    },
+    'an error long after an outage'(s, isBroken) {
+      s.strike('broker-outage');
+      s.next(isBroken ? 20_000 : 1000);
+      s.reject('ECONNREFUSED');
+    },
+    'an error that has nothing to do with its outage'(s, isBroken) {
+      s.strike(isBroken ? 'broker-outage' : 'full-disk');
+      s.reject('the disk is full');
     },
     'a refusal without its cause'(s, isBroken) {
       if (!isBroken) s.erase();
       s.call('redrive', {}, { outcome: 'unknown', rejection: { error: 'an erase is in progress', at: 9 } });
     },
   },
+  'a start, a stop or a command fails only as the manual says': {
+    "a start beside another computer's full disk"(s, isBroken) {
+      s.strike('full-disk', s.next(), isBroken ? 2 : 1);
+      s.failures.push({ of: 'start', process: 1, error: 'ENOSPC', ...s.next() });
+    },
+    'a move that blames its own copy'(s, isBroken) {
+      s.strike('broker-outage');
+      s.failures.push({
+        of: 'events move',
+        process: 1,
+        error: isBroken ? 'the copy differs' : 'late',
+        ...s.next(5000),
+      });
+    },
+  },
   'only a power cut damages a store of keys': {
     'a missing record after a kill'(s, isBroken) {
-      s.troubles.push({ ...s.next(), kind: isBroken ? 'kill' : 'power-cut' });
+      s.strike(isBroken ? 'death' : 'power-cut');
       s.warn('rebuilding its store of keys from topic ledger.state: record 12 is missing');
     },
   },
@@ -658,5 +746,18 @@ for (const [rule, cases] of Object.entries(CASES))
       assert.equal(rulesBrokenBy(write, false), []);
       assert.equal(rulesBrokenBy(write, true), [rule]);
     });
+
+auditor('counts the uses of each excuse, and the work that could have used one', () => {
+  const s = new Script();
+  s.work('a', 'run');
+  s.next(5000);
+  s.work('b', 'run');
+  s.work('c', 'charge finish');
+  s.strike('death');
+  s.work('b', 'run', { process: 2 });
+  const summary = describeLeniency([leniencyOf(s)]).join('\n');
+  assert.match(summary, '1 × a repeat after the death of its process');
+  assert.match(summary, 'could run again: 2 of 5 (40.0 %)');
+});
 
 auditor.run();

@@ -4,7 +4,7 @@
  */
 
 import { CALM_RULES } from './calm.ts';
-import type { History, Rules } from './history.ts';
+import type { History, Rules, Suspicion } from './history.ts';
 import { LEDGER_RULES } from './ledger.ts';
 import { OPERATION_RULES } from './operations.ts';
 import { ORDER_RULES } from './orders.ts';
@@ -25,7 +25,16 @@ export const RULES: Rules = {
   ...CALM_RULES,
 };
 
-export function* audit(history: History): Iterable<{ readonly rule: string; readonly detail: string }> {
+export type Finding = Suspicion & { readonly rule: string };
+
+/** Also those that have an excuse. */
+export function* findingsIn(history: History): Iterable<Finding> {
   for (const timeline of timelinesOf(history))
-    for (const [rule, check] of Object.entries(RULES)) for (const detail of check(timeline)) yield { rule, detail };
+    for (const [rule, check] of Object.entries(RULES))
+      for (const found of check(timeline))
+        yield typeof found === 'string' ? { rule, detail: found } : { rule, ...found };
+}
+
+export function audit(history: History): Finding[] {
+  return [...findingsIn(history)].filter(({ excuse }) => excuse === undefined);
 }

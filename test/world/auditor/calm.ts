@@ -1,5 +1,6 @@
 /** What the manual promises while nothing goes wrong. The other rules accept any call that rejects, since it may have had no effect. */
 
+import { excuseForFailure, mayBeHeldUp } from './excuses.ts';
 import {
   acknowledged,
   type Call,
@@ -9,7 +10,6 @@ import {
   isBefore,
   isCalm,
   jumpedIn,
-  meetsOutage,
   overlap,
   possible,
   type Rules,
@@ -88,22 +88,34 @@ const REJECTIONS: readonly Rejection[] = [
 /** Whether no fault, start, stop or move is near. */
 function isUndisturbed(history: History, span: Span): boolean {
   const isChanging = [...stopsOf(history), ...history.moves].some((one) => overlap(one, span));
-  return isCalm(history, span) && !meetsOutage(history, span) && !isChanging;
+  return isCalm(history, span) && !mayBeHeldUp(history, span) && !isChanging;
 }
 
 export const CALM_RULES: Rules = {
   *'a call rejects only as the manual says'(history) {
     for (const call of history.calls) {
-      const { name, began, rejection } = call;
-      if (rejection === undefined || !isUndisturbed(history, { began, ended: rejection.at })) continue;
+      const { name, rejection } = call;
+      if (rejection === undefined) continue;
       const fits = ({ of, says, when }: Rejection) =>
         of.includes(name) && says.test(rejection.error) && (when?.(history, call) ?? true);
-      if (!REJECTIONS.some(fits)) yield `${name} ${timeOf(call)}: ${rejection.error}`;
+      if (REJECTIONS.some(fits)) continue;
+      yield {
+        detail: `${name} ${timeOf(call)}: ${rejection.error}`,
+        excuse: excuseForFailure(history, { ...call, of: name, ended: rejection.at, error: rejection.error }),
+      };
     }
   },
 
+  *'a start, a stop or a command fails only as the manual says'(history) {
+    for (const failure of history.failures)
+      yield {
+        detail: `${failure.of} ${timeOf(failure)}: ${failure.error}`,
+        excuse: excuseForFailure(history, failure),
+      };
+  },
+
   *'only a power cut damages a store of keys'({ warnings, troubles }) {
-    const cuts = troubles.filter(({ kind }) => kind === 'power-cut' || kind === 'wrong-clock');
+    const cuts = troubles.filter(({ kind }) => kind === 'power-cut');
     for (const { at, text } of warnings)
       if (
         /rebuilding its store of keys.*record \d+ (is missing|fails its checksum)/.test(text) &&

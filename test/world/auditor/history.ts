@@ -129,6 +129,8 @@ export interface Target {
 export interface Call<Name extends keyof Calls = keyof Calls> extends Span, Target {
   readonly name: Name;
   readonly given: Calls[Name][0];
+  /** The one that has made the call. 0: it was down. */
+  readonly process: number;
   readonly outcome: 'acknowledged' | 'refused' | 'unknown';
   readonly value?: Calls[Name][1] | undefined;
   readonly rejection?: { readonly error: string; readonly at: number };
@@ -192,13 +194,37 @@ export interface RunViews {
   readonly results: Readonly<Record<string, Ending>>;
 }
 
+/** The faults in which a living process may not reach its disk, its replica or its servers. */
+export type OutageKind =
+  | 'full-disk'
+  | 'replica-crash'
+  | 'freeze'
+  | 'broker-outage'
+  | 'ensemble-outage'
+  | 'lossy-network';
+
+/** A fault that has struck. A `restore` lasts from the beginning of its backup. */
+export interface Trouble extends Span {
+  readonly kind: OutageKind | 'death' | 'power-cut' | 'restore';
+  /** Those that it has touched. */
+  readonly processes: readonly number[];
+}
+
+/** A start or a stop of a process that has failed, or a command that has failed with no refusal of the manual. */
+export interface Failure extends Span {
+  /** `start`, `stop`, or the command's words. */
+  readonly of: string;
+  readonly process: number;
+  readonly error: string;
+}
+
 export interface History {
   readonly calls: readonly Call[];
   readonly attempts: readonly Attempt[];
   readonly saves: readonly Save[];
   readonly surveys: readonly Survey[];
-  /** Faults, and the ends of processes: times in which work may be repeated. */
-  readonly troubles: readonly (Span & { readonly kind?: string })[];
+  readonly failures: readonly Failure[];
+  readonly troubles: readonly Trouble[];
   /** Of the processes, in the order of their numbers. A life ends when its stop begins, and is gone after it. */
   readonly lives: readonly (Span & { readonly readyAt: number; readonly goneAt?: number })[];
   /** Whether there is only one process at a time. */
@@ -226,11 +252,6 @@ export interface History {
 /** How often failing work is tried. */
 export const ATTEMPTS = 4;
 
-/** A fault can still cost a commit this long after its end, because sessions and requests time out. */
-export const AFTERMATH_MS = 60_000;
-
-/** The faults in which a living process may not reach its disk, its replica or its servers. */
-const OUTAGES = ['full-disk', 'replica-crash', 'freeze', 'broker-outage', 'ensemble-outage', 'lossy-network'];
 /** A process notices within this time that it has lost its session, or its partitions. */
 export const SESSION_MS = 45_000;
 
@@ -241,8 +262,14 @@ export const TENANT_SLOTS = 1;
 
 const GAP = /ledger.*(were removed before they were read|retention removed offsets|retention has removed events)/;
 
+/** A case that breaks a rule, unless it has an excuse from excuses.ts. */
+export interface Suspicion {
+  readonly detail: string;
+  readonly excuse?: string | undefined;
+}
+
 /** Each check yields a sentence for each case that breaks its rule. */
-export type Rules = Readonly<Record<string, (history: History) => Iterable<string>>>;
+export type Rules = Readonly<Record<string, (history: History) => Iterable<string | Suspicion>>>;
 
 export function isBefore(first: Span, second: Span): boolean {
   return first.ended < second.began;
@@ -312,12 +339,6 @@ export function isCalm({ troubles, lives }: History, span: Span): boolean {
   return ![...troubles, ...changes].some((one) => overlap(one, span));
 }
 
-/** Whether an outage, or a session that has to expire after one, may make a call, a start, a stop or a command fail. */
-export function meetsOutage({ troubles }: History, { began, ended }: Span): boolean {
-  const span = { began: began - SESSION_MS, ended };
-  return troubles.some((trouble) => OUTAGES.includes(trouble.kind ?? '') && overlap(trouble, span));
-}
-
 export function between(first: Span, last: Span): Span {
   return { began: first.began, ended: last.ended };
 }
@@ -325,6 +346,11 @@ export function between(first: Span, last: Span): Span {
 /** The same for all attempts of one piece of work. */
 export function pieceOf({ part, item, id }: Attempt): string {
   return `${part}${item === undefined ? '' : ` ${item}`} of ${id}`;
+}
+
+/** Its place in `ORDER_PARTS`, or -1. */
+export function rankOf({ part }: Attempt): number {
+  return (ORDER_PARTS as readonly string[]).indexOf(part);
 }
 
 export function nameOf({ pipeline, key }: Target): string {

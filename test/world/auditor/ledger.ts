@@ -3,8 +3,8 @@
  * key's state, and emits it to the mirror, which does the same.
  */
 
+import { mayBeHeldUp } from './excuses.ts';
 import {
-  AFTERMATH_MS,
   acknowledged,
   between,
   type Call,
@@ -21,6 +21,7 @@ import {
   type Rules,
   type Span,
   type Survey,
+  stopsOf,
   timeOf,
   warningsIn,
 } from './history.ts';
@@ -82,17 +83,15 @@ function maySkip(history: History, seek: Call<'seek'>, post: Call<'post'>): bool
   return !isDelayed || isUnsure || history.onKafkaSince < seek.ended;
 }
 
-/** Whether its handler had returned so long before the call, and so far from any fault, that the result was committed. */
-function isCommittedBefore({ attempts, troubles }: History, post: Call<'post'>, call: Span): boolean {
-  return attempts.some(
-    ({ part, id, how, began, ended, isDoubtful }) =>
-      part === 'handle' &&
-      id === post.given.id &&
-      how === 'returned' &&
-      !isDoubtful &&
-      ended + MOMENT_MS < call.began &&
-      !troubles.some((trouble) => overlap(trouble, { began: began - AFTERMATH_MS, ended: ended + MOMENT_MS })),
-  );
+/** Whether its handler had returned so long before the call, and so far from any fault or stop, that the result was committed. */
+function isCommittedBefore(history: History, post: Call<'post'>, call: Span): boolean {
+  return history.attempts
+    .filter(({ part, id, how }) => part === 'handle' && id === post.given.id && how === 'returned')
+    .some((attempt) => {
+      const commit = { ...attempt, ended: attempt.ended + MOMENT_MS };
+      const meetsStop = stopsOf(history).some((stop) => overlap(stop, commit));
+      return isBefore(commit, call) && !meetsStop && !mayBeHeldUp(history, commit);
+    });
 }
 
 /** Whether an operator or retention may have removed the event before it was handled, or its effect afterwards. */
@@ -212,7 +211,7 @@ export const LEDGER_RULES: Rules = {
         // Another process learns of the cancel a moment later.
         const isOnItsWay =
           attempt.began > history.onKafkaSince &&
-          (attempt.began < drop.ended + MOMENT_MS || history.troubles.some((one) => mayBeBetween(drop, one, attempt)));
+          (attempt.began < drop.ended + MOMENT_MS || mayBeHeldUp(history, between(drop, attempt)));
         if (!isBroughtBack && !isOnItsWay)
           yield `${attempt.id} began ${timeOf(attempt)}, after its cancel ${timeOf(drop)}`;
       }

@@ -1,5 +1,6 @@
 /** What the manual promises for all kinds of work: of erasing, pauses, limits, consumers and reads, and that all work ends. */
 
+import { excuseForRepeat, meetsDeathOfPeer } from './excuses.ts';
 import {
   type Attempt,
   acknowledged,
@@ -27,6 +28,8 @@ import { hasEnded, seenRunsOf, startOf } from './runs.ts';
 const LAST_BYTES = 5 * 2 ** 20;
 /** A process notices within this time that another program has filled its disk. */
 const DISK_LOOK_MS = 1100;
+
+const CONSUMER_COMMIT_MS = 1000;
 
 /** Until every producer knows of a growth. */
 const GROWTH_MS = 60_000;
@@ -92,6 +95,25 @@ function mayBeStoredTwice(history: History, id: string): boolean {
 
 function consumedIn({ attempts }: History): Attempt[] {
   return attempts.filter(({ part }) => part === 'consume');
+}
+
+/** A consumer commits an offset now and then, and only once it has finished the earlier events. */
+function untilCommitted(history: History, attempt: Attempt): Attempt {
+  const postOf = (one: Attempt): Span => postsOf(history).get(one.id) ?? one;
+  const earlier = consumedIn(history).filter(
+    (one) => one.process === attempt.process && one.id !== attempt.id && !isBefore(postOf(attempt), postOf(one)),
+  );
+  const lastEnds = new Map(earlier.map(({ id, how, ended }) => [id, how === 'returned' ? ended : Infinity]));
+  return { ...attempt, ended: Math.max(attempt.ended, ...lastEnds.values()) + CONSUMER_COMMIT_MS };
+}
+
+function excuseForRedelivery(history: History, last: Attempt): string | undefined {
+  const open = untilCommitted(history, last);
+  // A guest in a data directory commits through the owner.
+  const hasLostOwner = history.onKafkaSince > 0 && meetsDeathOfPeer(history, open);
+  return (
+    excuseForRepeat(history, open) ?? (hasLostOwner ? "a consumer's repeat after the death of the owner" : undefined)
+  );
 }
 
 export const OPERATION_RULES: Rules = {
@@ -174,9 +196,10 @@ export const OPERATION_RULES: Rules = {
     for (const again of consumedIn(history)) {
       const last = consumedIn(history).findLast((one) => one.id === again.id && isBefore(one, again));
       if (last?.how !== 'returned' || mayBeStoredTwice(history, again.id)) continue;
-      const post = postsOf(history).get(again.id) ?? last;
-      if (!history.troubles.some((trouble) => mayBeBetween(post, trouble, again)))
-        yield `${again.id} was finished ${timeOf(last)}, and came again ${timeOf(again)}`;
+      yield {
+        detail: `${again.id} was finished ${timeOf(last)}, and came again ${timeOf(again)}`,
+        excuse: excuseForRedelivery(history, last),
+      };
     }
   },
 

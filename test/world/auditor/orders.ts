@@ -10,11 +10,11 @@ import {
   mayBeBetween,
   mayBeDropped,
   mayBeErased,
-  ORDER_PARTS,
   PICKERS,
   possible,
   type Rules,
   type Run,
+  rankOf,
   type Survey,
   timeOf,
 } from './history.ts';
@@ -23,10 +23,6 @@ import { hasEnded, startOf } from './runs.ts';
 
 /** One of these has to reverse each part. A child that has finished is recalled, and any other undoes itself. */
 const UNDOS = { charge: ['refund'], pack: ['unpack', 'recall'] };
-
-function rankOf({ part }: Attempt): number {
-  return (ORDER_PARTS as readonly string[]).indexOf(part);
-}
 
 interface Surveyed extends Run {
   readonly survey: Survey;

@@ -1,5 +1,6 @@
 /** What the manual promises of work that meets a restart or a handover (docs/state.md, pipelines.md, operations.md). */
 
+import { mayBeTakenOver, outagesOf, untilStored } from './excuses.ts';
 import {
   type Attempt,
   acknowledged,
@@ -13,7 +14,6 @@ import {
   pieceOf,
   possible,
   type Rules,
-  SESSION_MS,
   type Span,
   timeOf,
   warningsIn,
@@ -26,12 +26,6 @@ import { replayTimers } from './timers-and-tasks.ts';
 const BACKOFF_MS_MAX = 3000;
 /** For each jump, since a start ignores a clock that is less than 10 s behind. */
 const LATE_MS_MAX = 12_000;
-const DEATHS = ['kill', 'power-cut', 'wrong-clock', 'downtime'];
-
-/** The faults in which a living process may not reach its disk or its peers. */
-function outagesOf({ troubles }: History): Span[] {
-  return troubles.filter(({ kind = '' }) => !DEATHS.includes(kind));
-}
 
 function lastAttempt({ attempts }: History, id: string, part: string): Attempt | undefined {
   return attempts.findLast((one) => one.id === id && one.part === part);
@@ -106,7 +100,8 @@ export const RESTART_RULES: Rules = {
         const life = handled && history.lives[handled.process - 1];
         if (type !== 'event' || !post || !life || isLasting(post.given) || post.given.delayMs) continue;
         const start = { began: life.began, ended: life.readyAt };
-        if (!isBefore(start, post) || outagesOf(history).some((outage) => overlap(outage, start))) continue;
+        if (!isBefore(start, post) || outagesOf(history, handled.process).some((outage) => overlap(outage, start)))
+          continue;
         // The event may also replace a timer, which then never fires.
         for (const timer of replayTimers(history, { ...read, lines: read.lines.slice(0, index) }).set)
           if (latestDueOf(history, timer, read, start) < life.began)
@@ -135,15 +130,17 @@ export const RESTART_RULES: Rules = {
   *'a key runs in one process at a time'(history) {
     const calls = history.attempts.filter(({ part }) => part !== 'consume');
     for (const old of calls) {
-      const life = history.lives[old.process - 1] ?? { began: 0, ended: 0 };
       // A stop gives up on a call that ignores its signal.
       const givenUp = warningsIn(history, old, /calls have not ended/).find(({ process }) => process === old.process);
       const ended = givenUp?.at ?? old.ended;
-      const since = { began: Math.max(life.began, old.began - SESSION_MS), ended };
-      if (outagesOf(history).some((outage) => overlap(outage, since))) continue;
       for (const one of calls.filter((call) => call.process !== old.process && queueOf(call) === queueOf(old)))
         if (one.began > old.began && one.began < ended)
-          yield `${one.part} of ${one.id} began ${timeOf(one)}, while process ${old.process} ran ${old.id}`;
+          yield {
+            detail: `${one.part} of ${one.id} began ${timeOf(one)}, while process ${old.process} ran ${old.id}`,
+            excuse: mayBeTakenOver(history, untilStored(history, old))
+              ? 'a key in two processes after a takeover'
+              : undefined,
+          };
     }
   },
 };

@@ -26,12 +26,13 @@ function timelineUntil(history: History, end: number): History {
   };
   if (restore === undefined) return own;
   const { backup } = restore;
-  const { calls, attempts } = timelineUntil(history, backup.ended);
+  const { calls, attempts, troubles } = timelineUntil(history, backup.ended);
+  const processes = [...new Set(attempts.map(({ process }) => process))];
   return {
     ...own,
     calls: [...calls.map((call) => restoredCall(call, restore)), ...own.calls],
     attempts: [...attempts.map((attempt) => restoredAttempt(attempt, backup)), ...own.attempts],
-    troubles: [...history.troubles, { began: backup.began, ended: since }],
+    troubles: [...troubles, { kind: 'restore', processes, began: backup.began, ended: since }],
   };
 }
 

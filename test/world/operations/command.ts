@@ -1,7 +1,6 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
 import { pipelinesOf } from '../app/program.ts';
-import { meetsOutage } from '../auditor/history.ts';
 import { type Running, Violation, type World } from '../contracts.ts';
 import type { Thread } from '../machine/contracts.ts';
 import { operatorOf } from './operator.ts';
@@ -15,7 +14,7 @@ const LOOK_MS = 200;
 const COMMAND_MS_MAX = 10 * 60_000;
 
 /**
- * Waits until a process is ready, and sends the command there. A failure that refusals.ts does not allow fails the seed.
+ * Waits until a process is ready, and sends the command there. The auditor judges a failure that refusals.ts does not list.
  * @returns whether it has succeeded. One that has not may still have had an effect
  */
 export async function runCommand(world: World, words: readonly string[]): Promise<boolean> {
@@ -30,14 +29,14 @@ export async function runCommand(world: World, words: readonly string[]): Promis
   if (exitCode === 0 || exitCode === null) return exitCode === 0;
   const situation = {
     history: auditor.history,
-    isProcessGone: wasGuest || !running.isReady || !takesCommands(running),
-    meetsOutage: meetsOutage(auditor.history, { began, ended: clock.nowMs }),
+    isGuest: wasGuest || (running.isReady && !takesCommands(running)),
     pipelines: pipelinesOf(world.mix, running.host.release.version),
     hasGrown: operatorOf(world).hasGrown,
     isMoving: wasMoving || operatorOf(world).isMoving,
   };
-  if (isRightRefusal(command, output, situation)) return false;
-  throw new Violation(`a command fails only as the manual says (${words.slice(0, 2).join(' ')})`, output);
+  if (!isRightRefusal(command, output, situation))
+    auditor.hear({ type: 'failed', running, of: command, began, error: output });
+  return false;
 }
 
 /** The exit code is null if a power cut has ended the command. */

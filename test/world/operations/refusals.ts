@@ -4,9 +4,8 @@ import { type History, possible } from '../auditor/history.ts';
 
 export interface Situation {
   readonly history: History;
-  /** Whether the process has ended or begun to stop meanwhile, or is a guest in its data directory. */
-  readonly isProcessGone: boolean;
-  readonly meetsOutage: boolean;
+  /** Whether the process is a guest in its data directory, or has become one meanwhile. */
+  readonly isGuest: boolean;
   readonly isMoving: boolean;
   readonly hasGrown: boolean;
   /** Those that the process has, by the names of their topics. */
@@ -32,8 +31,8 @@ function lacksTopic({ pipelines }: Situation, command: string): boolean {
 }
 
 const REFUSALS: readonly Refusal[] = [
-  // Only the product has written to the old topics, so no fault makes it right to ask for their deletion.
-  { of: ANY, says: /^(?!.*the copy differs)/s, when: ({ isProcessGone, meetsOutage }) => isProcessGone || meetsOutage },
+  // docs/apps.md: only the owner takes commands.
+  { of: ANY, says: /no threadkeeper running|the runtime (closes|ended before)/, when: ({ isGuest }) => isGuest },
 
   // docs/topics.md
   { of: /^events grow/, says: /can only grow, not to|at least that many partitions/, when: always },

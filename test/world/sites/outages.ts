@@ -20,9 +20,20 @@ async function disturb(
 ): Promise<void> {
   if (findBackend(world, backend) === undefined) return;
   const from = only === null ? undefined : world.site.services[only]?.computer;
+  const name = kind === 'lossy' ? 'lossy-network' : (`${backend}-outage` as const);
+  const end = world.auditor.strike(name, ({ computer }) => from === undefined || computer === from);
   const heal = world.network.disturb({ kind, port: PORTS[backend], from });
   await world.clock.sleep(ms);
   heal();
+  end();
+}
+
+async function crash(world: World, name: BackendName, how: 'kill' | 'power', downMs: number): Promise<void> {
+  const backend = await findBackend(world, name);
+  if (backend === undefined) return;
+  const end = world.auditor.strike(`${name}-outage`, () => true);
+  await backend.crash(how, downMs);
+  end();
 }
 
 function outageOf(backend: BackendName): StepKind {
@@ -34,7 +45,7 @@ function outageOf(backend: BackendName): StepKind {
       ms: chance.between(100, chance.pick([3000, OUTAGE_MS_MAX])),
     }),
     async play({ how, only, ms }, world) {
-      if (how === 'kill' || how === 'power') await (await findBackend(world, backend))?.crash(how, ms);
+      if (how === 'kill' || how === 'power') await crash(world, backend, how, ms);
       else await disturb(world, { kind: how, backend, only, ms });
     },
   });

@@ -5,13 +5,16 @@ import { defineShop, parksIn, type Shop } from '../app/program.ts';
 import {
   type Call,
   type Calls,
+  type Failure,
   type History,
   jumpedIn,
   type Span,
   type Survey,
   type Target,
+  type Trouble,
 } from '../auditor/history.ts';
 import type { Host, News, Outcome, Running, World } from '../contracts.ts';
+import type { Thread } from '../machine/contracts.ts';
 import { fieldsOf } from './reads.ts';
 
 /** How long a command may still be on its way after its caller has given up. An event may wait for any time. */
@@ -36,7 +39,10 @@ export class Recorder {
   /** The highest that a process has had. */
   versionMax = 1;
   readonly #performs = new WeakMap<Host, Perform>();
-  readonly #troubles: (Span & { readonly kind: string })[] = [];
+  readonly #troubles: Trouble[] = [];
+  /** For each fault that lasts: notes a process, if the fault touches it. */
+  readonly #strikes = new Set<(running: Running) => void>();
+  readonly #failures: Failure[] = [];
   readonly #lives = new Map<Running, { began: number; readyAt: number; ended: number; goneAt: number }>();
   readonly #onReady: (() => void)[] = [];
   readonly #backups = new Map<number, Span>();
@@ -67,6 +73,7 @@ export class Recorder {
       attempts: this.outside.attempts,
       saves: this.outside.saves,
       surveys: this.surveys,
+      failures: this.#failures,
       troubles: this.#troubles,
       lives: [...this.#lives.values()],
       isAlone: this.world.site.services.length === 1,
@@ -110,22 +117,46 @@ export class Recorder {
     return perform;
   }
 
+  strike(kind: Trouble['kind'], touches: (thread: Thread) => boolean): () => void {
+    const trouble = { kind, began: this.stamp(), ended: Infinity, processes: [] as number[] };
+    const meet = (running: Running): void => {
+      const { thread } = running.host;
+      if (thread.isAlive && touches(thread)) trouble.processes.push(this.#numberOf(running));
+    };
+    for (const running of this.#lives.keys()) meet(running);
+    this.#troubles.push(trouble);
+    this.#strikes.add(meet);
+    return () => {
+      trouble.ended = this.stamp();
+      this.#strikes.delete(meet);
+    };
+  }
+
+  #numberOf(running: Running | null): number {
+    return running === null ? 0 : [...this.#lives.keys()].indexOf(running) + 1;
+  }
+
+  #runningAt(via: number): Running<Shop> | null {
+    const { services } = this.world.site;
+    // Every program of this world comes from `program`.
+    return (services[via % services.length]?.running ?? null) as Running<Shop> | null;
+  }
+
   hear(news: News): void {
     const now = this.stamp();
     if ('running' in news) this.#followLife(news.running, news.type, now);
+    const process = 'running' in news ? this.#numberOf(news.running) : 0;
     switch (news.type) {
-      case 'fault':
-        return void this.#troubles.push({ kind: news.kind, began: now, ended: Infinity });
-      case 'healed': {
-        const open = this.#troubles.find(({ kind, ended }) => kind === news.kind && ended === Infinity);
-        return void Object.assign(open ?? {}, { ended: now });
-      }
+      case 'starting':
+        for (const meet of this.#strikes) meet(news.running);
+        return;
       case 'ended':
-        return void (news.how === 'killed' && this.#troubles.push({ kind: 'kill', began: now, ended: now }));
-      case 'log': {
-        const process = [...this.#lives.keys()].indexOf(news.running) + 1;
+        if (news.how === 'killed') this.#troubles.push({ kind: 'death', processes: [process], began: now, ended: now });
+        return;
+      case 'failed':
+        return void this.#failures.push({ of: news.of, error: news.error, process, began: news.began, ended: now });
+      case 'log':
         return void (news.level === 'warn' && this.#warnings.push({ at: now, process, text: news.text }));
-      }
       case 'clock':
         return void this.#jumps.push({ at: now, byMs: news.byMs });
       case 'backup-begins':
@@ -165,9 +196,7 @@ export class Recorder {
 
   /** Resolves as soon as the process is ready, so the next call meets the end of its start. */
   async untilReady(via: number): Promise<void> {
-    const { services } = this.world.site;
-    while (!services[via % services.length]?.running?.isReady)
-      await new Promise<void>((resolve) => this.#onReady.push(resolve));
+    while (!this.#runningAt(via)?.isReady) await new Promise<void>((resolve) => this.#onReady.push(resolve));
   }
 
   /** Runs `act` once, as soon as the next process is ready. That may never happen. */
@@ -177,9 +206,7 @@ export class Recorder {
 
   /** Calls without a record. @param via  picks the process. @returns undefined if that is down */
   async reach<Value>(via: number, act: Act<Value>): Promise<Outcome<Value> | undefined> {
-    const { services } = this.world.site;
-    // Every program of this world comes from `program`.
-    const running = services[via % services.length]?.running as Running<Shop> | null | undefined;
+    const running = this.#runningAt(via);
     return await running?.call((shop) => act(shop, running.host));
   }
 
@@ -190,7 +217,8 @@ export class Recorder {
   ): Promise<Call<Name>> {
     const { name, pipeline, key, given } = request;
     const text = `${name} ${pipeline ?? 'all'} ${key}${request.isPrefix ? '*' : ''}`;
-    const call: Call<Name> = { ...request, began: this.stamp(), ended: Infinity, outcome: 'unknown' };
+    const process = this.#numberOf(this.#runningAt(via));
+    const call: Call<Name> = { ...request, process, began: this.stamp(), ended: Infinity, outcome: 'unknown' };
     this.calls.push(call);
     this.world.note(`call ${text} ${JSON.stringify(given)}`);
     const outcome = await this.reach(via, act);
