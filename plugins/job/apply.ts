@@ -5,14 +5,13 @@
 
 import { RequestError } from '../../core/hooks/index.ts';
 import { type Conditions, isLater } from '../runs/commands.ts';
-import { withStart } from '../runs/known-starts.ts';
 import { isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
 import { proceed } from './proceed.ts';
 import { type Job, type JobRecord, shownRefusal } from './record.ts';
-import { answerRepeat, begin, latestRun, START_ACTIONS } from './starts.ts';
+import { answerRepeat, begin, rememberStart, START_ACTIONS } from './starts.ts';
 import { beginTurn, type Circumstances, type Rules, type Turn } from './turn.ts';
 
 export function apply(before: JobRecord | undefined, input: Input, rules: Rules, circumstances: Circumstances): Turn {
@@ -40,13 +39,10 @@ function onStart(turn: Turn, input: StartInput): void {
   record.refusal = undefined;
   if (job === undefined) return begin(turn, input, 0);
   if (answerRepeat(turn, job, input)) return;
-  const first = job.start.event;
-  START_ACTIONS[rowFor(turn, job)[input.ifOpen]](turn, job, input);
-  record.starts = withStart(
-    { starts: record.starts, event: first },
-    [input.start.event, turn.nowMs, latestRun(record)],
-    turn.nowMs,
-  );
+  if (record.starts === undefined) rememberStart(turn, job.start, job.number);
+  const action = rowFor(turn, job)[input.ifOpen];
+  START_ACTIONS[action](turn, job, input);
+  rememberStart(turn, input.start);
 }
 
 function onRefusal(turn: Turn, error: string): void {

@@ -32,6 +32,7 @@ import { awaitEnd, noteOwner, tellParent } from './parent.ts';
 import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, labelsOf, TASKS, timersOf } from './record.ts';
 import { answerAskers, outcomeOf, outcomeOfJob, repliesToCallers, replyOf } from './replies.ts';
+import { originalOf } from './starts.ts';
 import type { Turn } from './turn.ts';
 
 /** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
@@ -95,10 +96,18 @@ export class JobHandler {
     };
     if (input === undefined) return start();
     const data = copyOf(event.data);
-    return check(input, data, 'the event that starts the run').then((checked) => {
-      if ('error' in checked) throw checked.error;
-      return start(writeOutput(data, checked.value));
+    return check(input, data, 'the event that starts the run').then(async (checked) => {
+      if ('value' in checked) return await start(writeOutput(data, checked.value));
+      // A repeat changes nothing, also if a deploy has made the schema stricter since its original.
+      if (await this.#isRepeat(call)) return await start('unstorable');
+      throw checked.error;
     });
+  }
+
+  async #isRepeat(call: Call): Promise<boolean> {
+    const { record } = await load(call, 'without result');
+    if (record === undefined || call.event.workflowcall !== undefined) return false;
+    return originalOf(record, call.event, this.#definition, this.#context.clock.now()) !== undefined;
   }
 
   /** The handle of earlier releases asks which job the key's latest start has led to, and then waits for that number. */

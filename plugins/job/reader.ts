@@ -1,9 +1,10 @@
 /** What a handle reads of a job's key. It applies the unhandled events by the same table as the worker will. */
 
 import type { CurrentKey, Delivery, TaskStage } from '../../core/hooks/index.ts';
-import { isComplete, runOfStart } from '../runs/known-starts.ts';
+import type { RunOutcome } from '../runs/commands.ts';
+import { findStart, isComplete } from '../runs/known-starts.ts';
 import { lostOutcome } from '../runs/outcomes.ts';
-import type { RunReader } from '../runs/reader.ts';
+import type { RunReader, WantedRun } from '../runs/reader.ts';
 import type { RunPhase, WorkflowRun } from '../runs/run-state.ts';
 import { apply } from './apply.ts';
 import { commandOf, startOf } from './inputs.ts';
@@ -25,13 +26,8 @@ export function readerOf(rules: Rules): RunReader {
       if (run === undefined || run.status === 'not-started') return undefined;
       return { ...run, phase: phaseOf(run, stage, key.nowMs) };
     },
-    outcomeOf(key, { run, start }) {
-      const record = committedRecord(rules, key);
-      const wanted = run ?? (record && start && runOfStart(startsOf(record), start));
-      if (wanted === undefined && record && start && !record.refusal && isComplete(record.starts))
-        return lostOutcome(0);
-      return outcomeOf(record, wanted) ?? wanted ?? (record === undefined ? 0 : latestRun(record));
-    },
+    outcomeOf: (key, wanted) => committedOutcome(committedRecord(rules, key), wanted),
+    startsOf: (key) => startsOf(loadViewed(key).record ?? {}),
     listed(key) {
       const record = committedRecord(rules, key);
       if (record === undefined) return undefined;
@@ -42,6 +38,17 @@ export function readerOf(rules: Rules): RunReader {
       };
     },
   };
+}
+
+function committedOutcome(record: JobRecord | undefined, { run, start }: WantedRun): RunOutcome | number {
+  if (record === undefined) return { status: 'missing', run: run ?? 0 };
+  let wanted = run;
+  if (wanted === undefined && start !== undefined) {
+    wanted = findStart(startsOf(record), start)?.run;
+    const wasDropped = wanted === undefined && record.refusal === undefined && isComplete(record.starts);
+    if (wasDropped) return lostOutcome(0);
+  }
+  return outcomeOf(record, wanted) ?? wanted ?? latestRun(record);
 }
 
 function committedRecord(rules: Rules, key: CurrentKey): JobRecord | undefined {

@@ -1,15 +1,15 @@
 /** The actions of the table in phases.ts for starts, and what becomes of a start that is sent again (E334). */
 
 import { isDeepStrictEqual } from 'node:util';
-import { RequestError } from '../../core/hooks/index.ts';
+import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
 import { limitCallers } from '../runs/callers.ts';
-import { digestOf, identityOf } from '../runs/ids.ts';
-import { type KeyStarts, runOfStart } from '../runs/known-starts.ts';
+import { DATA_DIGEST_CHARS, dataDigestOf, digestOf, identityOf, reusedIdWarning } from '../runs/ids.ts';
+import { findOriginal, type KeyStarts, type KnownStart, redirectStarts, withStart } from '../runs/known-starts.ts';
 import { answer, isExhausted, retry } from './actions.ts';
 import type { StartInput } from './inputs.ts';
 import { isEnd, type StartAction } from './phases.ts';
 import { type Job, type JobRecord, type Next, type Start, TASKS, type Value } from './record.ts';
-import type { Turn } from './turn.ts';
+import type { Rules, Turn } from './turn.ts';
 
 /** A queued task cannot change these attributes. So a start that changes one of them needs a new task. */
 const TASK_ATTRIBUTES = ['priority', 'workflowattempts'];
@@ -80,7 +80,7 @@ export function takeOver(turn: Turn, job: Job, next: Next): void {
   setStart(turn, job, next.start);
   for (const caller of next.callers ?? []) addCaller(turn, job, caller);
   delay(job, next.dueAtMs);
-  record.starts = record.starts?.map(([id, atMs, run]) => [id, atMs, run === job.number ? next.number : run]);
+  record.starts = redirectStarts(record.starts, job.number, next.number);
   Object.assign(job, { tookOver: job.number, number: next.number });
   record.next = undefined;
   turn.clearsStream = true;
@@ -132,8 +132,34 @@ export function latestRun({ next, job }: JobRecord): number {
   return next?.number ?? job?.number ?? 0;
 }
 
-export function startsOf({ job, starts }: JobRecord): KeyStarts {
+export function startsOf({ job, starts }: Partial<JobRecord>): KeyStarts {
   return { starts, event: job?.start.event, number: job?.number };
+}
+
+/** @param run  the job that it has led to */
+export function rememberStart(turn: Turn, { event, data }: Start, run = latestRun(turn.record)): void {
+  const { record, nowMs: atMs } = turn;
+  const dropped = turn.hasIgnored ? 'ignored' : undefined;
+  record.starts = withStart(record.starts ?? [], event, { atMs, run, digest: digestOfData(data), dropped });
+}
+
+function digestOfData({ digest, value }: Value): string {
+  return digest?.slice(0, DATA_DIGEST_CHARS) ?? dataDigestOf(value);
+}
+
+/** The start that this event repeats, if it is a repeat. */
+export function originalOf(
+  record: JobRecord,
+  event: CloudEvent,
+  { keepMs }: Rules,
+  nowMs: number,
+): KnownStart | undefined {
+  return findOriginal(startsOf(record), event, nowMs - Math.max(keepMs.done, keepMs.failed));
+}
+
+function hasOtherData(job: Job, { atMs, digest }: KnownStart, { data }: Start): boolean {
+  if (atMs === undefined) return !isSameData(job.start.data, data);
+  return digest !== undefined && digest !== digestOfData(data);
 }
 
 /**
@@ -143,10 +169,13 @@ export function startsOf({ job, starts }: JobRecord): KeyStarts {
 export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
   const { record, nowMs, rules } = turn;
   const { event } = input.start;
-  const known = runOfStart(startsOf(record), event, nowMs - Math.max(rules.keepMs.done, rules.keepMs.failed));
-  if (known === undefined) return false;
-  if (known === job.number) rejoin(turn, job, input);
-  else if (known === record.next?.number) addCaller(turn, record.next, input.caller);
+  const original = originalOf(record, event, rules, nowMs);
+  if (original === undefined) return false;
+  // A parent's retry may correct its data.
+  if (event.workflowcall === undefined && hasOtherData(job, original, input.start))
+    turn.warnings.push(reusedIdWarning(event));
+  if (original.run === job.number) rejoin(turn, job, input);
+  else if (original.run === record.next?.number) addCaller(turn, record.next, input.caller);
   else if (event.workflowcall === 'retry') return false;
   else refuse(turn, input, 'it was sent before, and its run has been replaced');
   return true;
@@ -154,11 +183,15 @@ export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
 
 function rejoin(turn: Turn, job: Job, input: StartInput): void {
   const { start, caller } = input;
-  const { id, workflowcall, workflowcorrected, workflowundone, workflowstep } = start.event;
+  const { id, redriveof, workflowcall, workflowcorrected, workflowundone, workflowstep } = start.event;
   const first = job.start.event;
   if (workflowundone && job.phase === 'done' && workflowstep !== first.workflowstep)
     return refuse(turn, input, 'its caller has undone the result of this job: give its event another id');
-  if (caller === null) return id === first.id ? undefined : refuse(turn, input, 'the key already has a run');
+  if (caller === null) {
+    // Somebody who redrives a start expects an effect.
+    if (redriveof !== undefined && id !== first.id) refuse(turn, input, 'the key already has a run');
+    return;
+  }
   // Like a step that is retried with new code, the job keeps its id and its checkpoint.
   if (workflowcorrected !== undefined && isExhausted(job) && identityOf(first) === identityOf(start.event))
     job.start = { ...start, id: job.start.id };

@@ -6,7 +6,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../../core/hooks/index.ts';
 import { errorOf, propertiesOf } from './errors.ts';
-import type { AwaitedOutcome } from './reader.ts';
+import { HANDLE_SOURCE } from './ids.ts';
+import type { AwaitedOutcome, WantedRun } from './reader.ts';
 import { type ResultOptions, type RunQueries, WORKER_WAIT_MS } from './run-queries.ts';
 
 /** How long the worker may wait before it responds. The first time is short, because a lost call has to pick its run again. */
@@ -19,6 +20,8 @@ const TIMER_MAX_MS = 2 ** 31 - 1;
 
 interface AwaitedKey {
   readonly key: string;
+  /** Set if the caller has named a start. */
+  readonly id: string | undefined;
   /** The type of its starts. */
   readonly startOn: string;
   /** Its last start that the caller has not awaited. Never rejects. */
@@ -27,33 +30,58 @@ interface AwaitedKey {
 
 export async function awaitResult(
   queries: RunQueries,
-  { key, startOn, storing }: AwaitedKey,
+  awaited: AwaitedKey,
   { timeoutMs = Infinity, signal }: ResultOptions,
 ): Promise<unknown> {
-  let outcome: AwaitedOutcome | undefined;
+  const outcome = await awaitOutcome(queries, awaited, timeoutMs, signal);
+  if (outcome === undefined || outcome.status === 'open')
+    throw await timeoutError(queries, awaited.key, timeoutMs, outcome !== undefined);
+  if (outcome.status === 'done') return outcome.value;
+  if (outcome.status === 'missing') throw await missingError(queries, awaited);
+  const error = new RequestError(outcome.status, `${nameOf(queries, awaited)} is ${outcome.status}: ${outcome.error}`);
+  if (outcome.status === 'failed') error.cause = causeOf(outcome);
+  throw error;
+}
+
+/** Asks until the run has ended, or the time is over. @returns the worker's last response, if it has given any */
+async function awaitOutcome(
+  queries: RunQueries,
+  { key, id, storing }: AwaitedKey,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<AwaitedOutcome | undefined> {
+  let last: AwaitedOutcome | undefined;
   let leftMs = Math.max(0, timeoutMs);
   do {
     const sinceMs = performance.now();
-    const waitMs = Math.ceil(Math.min(leftMs, outcome === undefined ? WAIT_MS.first : WAIT_MS.later));
+    const isFirst = last === undefined;
+    const waitMs = Math.ceil(Math.min(leftMs, isFirst ? WAIT_MS.first : WAIT_MS.later));
     // Whatever is left of the time, a run that has ended gives its result.
-    const limitMs = Math.max(leftMs + GRACE_MS, outcome === undefined ? WORKER_WAIT_MS : 0);
-    const asking = async (until?: AbortSignal) => {
+    const limitMs = Math.max(leftMs + GRACE_MS, isFirst ? WORKER_WAIT_MS : 0);
+    const ask = async (until?: AbortSignal) => {
       if (storing !== undefined) await storing;
-      return await queries.outcome(key, outcome?.wanted, { waitMs, signal: until });
+      return await queries.outcome(key, last?.wanted ?? namedStart(id), { waitMs, signal: until });
     };
-    const { value, waitedMs = 0 } =
-      (await within(limitMs, signal, asking).catch((error: unknown) => unlessAway(queries, error))) ?? {};
-    const isEarly = (value === undefined || (value.status === 'open' && outcome !== undefined)) && waitedMs < waitMs;
-    if (isEarly && performance.now() - sinceMs < leftMs) await pause(Math.min(PAUSE_MS, leftMs));
-    outcome = value ?? outcome;
+    const response = await within(limitMs, signal, ask).catch((error: unknown) => unlessAway(queries, error));
+    const { value: outcome, waitedMs = 0 } = response ?? {};
+    if (outcome !== undefined && outcome.status !== 'open') return outcome;
+
+    // A worker that is stopping responds at once. Pause before asking again, or this loop would spin.
+    const hasNews = outcome !== undefined && isFirst;
+    const hasTimeLeft = performance.now() - sinceMs < leftMs;
+    if (!hasNews && waitedMs < waitMs && hasTimeLeft) await pause(Math.min(PAUSE_MS, leftMs));
+    last = outcome ?? last;
     leftMs -= Math.max(waitedMs, performance.now() - sinceMs);
-  } while ((outcome === undefined || outcome.status === 'open') && leftMs > 0);
-  if (outcome === undefined || outcome.status === 'open')
-    throw await timeoutError(queries, key, timeoutMs, outcome !== undefined);
-  if (outcome.status === 'missing') throw await missingError(queries, key, startOn);
-  if (outcome.status === 'done') return outcome.value;
-  const error = new RequestError(outcome.status, `${queries.nameOf(key)} is ${outcome.status}: ${outcome.error}`);
-  throw outcome.status === 'failed' ? Object.assign(error, { cause: causeOf(outcome) }) : error;
+  } while (leftMs > 0);
+  return last;
+}
+
+function namedStart(id: string | undefined): WantedRun | undefined {
+  return id === undefined ? undefined : { start: { source: HANDLE_SOURCE, id }, isNamed: true };
+}
+
+function nameOf(queries: RunQueries, { key, id }: AwaitedKey): string {
+  return id === undefined ? queries.nameOf(key) : `start ${JSON.stringify(id)} of ${queries.nameOf(key)}`;
 }
 
 /** Ends with the signal's reason, or with undefined after `ms`, also if the call does not watch its signal. */
@@ -104,10 +132,18 @@ function causeOf({ error: message = '', failure = { name: 'Error', message }, st
 }
 
 /** A start leaves no state if it fails before it reaches the handler, or its workflow has no `version`. */
-async function missingError(queries: RunQueries, key: string, startOn: string): Promise<RangeError> {
-  const refusal = await within(WORKER_WAIT_MS, undefined, () => queries.refusalOf(key, startOn)).catch(() => {});
-  const why = refusal === undefined ? '' : `: its start is among the pipeline's dead letters: ${refusal}`;
-  return new RangeError(`${queries.nameOf(key)} has no run${why}`);
+async function missingError(queries: RunQueries, awaited: AwaitedKey): Promise<Error> {
+  const { key, id, startOn } = awaited;
+  const name = nameOf(queries, awaited);
+  const refusal = await within(WORKER_WAIT_MS, undefined, () => queries.refusalOf(key, startOn, id)).catch(() => {});
+  if (id === undefined) {
+    const why = refusal === undefined ? '' : `: its start is among the pipeline's dead letters: ${refusal}`;
+    return new RangeError(`${name} has no run${why}`);
+  }
+  if (refusal === undefined)
+    return new RangeError(`${name} has no run: it has never reached the key, or the key has forgotten it`);
+  const error = new RequestError('failed', `${name} is among the pipeline's dead letters: ${refusal}`);
+  return Object.assign(error, { cause: new Error(refusal) });
 }
 
 async function timeoutError(

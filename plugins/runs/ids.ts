@@ -8,6 +8,13 @@ import { unescape as unescaped } from 'node:querystring';
 import { type CloudEvent, type Delivery, emitIdOf } from '../../core/hooks/index.ts';
 import type { WorkflowRun } from './run-state.ts';
 
+/** How many starts a key remembers, and how many other events. */
+export const IDS_MAX = 100;
+/** The `source` that every runtime gives an event without one, and so that of a handle's events. */
+export const HANDLE_SOURCE = '/api';
+/** A digest of data only decides about a warning, so a short one is enough. */
+export const DATA_DIGEST_CHARS = 8;
+
 export function runIdOf(pipeline: string, { topic, key, event }: Delivery): string {
   // A call may be sent again after its failed job is forgotten.
   const id = event.workflowcall === undefined ? event.id : String(event.redriveof ?? event.id);
@@ -30,6 +37,17 @@ export function identityOf({
   redriveof,
 }: Pick<CloudEvent, 'source' | 'id'> & { readonly redriveof?: unknown }): string {
   return digestOf(source, redriveof ?? id);
+}
+
+/** Tells whether a repeat has the data of its original. */
+export function dataDigestOf(data: unknown): string {
+  return digestOf(data).slice(0, DATA_DIGEST_CHARS);
+}
+
+/** The kind and the text of the warning for a repeat with other data than its original. */
+export function reusedIdWarning({ type, id }: CloudEvent): [kind: string, text: string] {
+  const what = `event ${JSON.stringify(type)} is ignored: its id ${JSON.stringify(id)} was used before, with other data`;
+  return ['reused id', `${what}. Give each event its own id`];
 }
 
 /** The run whose `call` has sent this start. */

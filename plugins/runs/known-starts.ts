@@ -1,15 +1,34 @@
 /**
- * Remembers a key's last starts, and the run that each has led to. With that list, we can tell whether a start is new, or is sent
- * again (E334).
+ * Remembers a key's last starts, and what has become of each. With that list, we can tell whether a start is new or a repeat (E334),
+ * and which run `result` has to wait for (E336).
+ *
+ * Most keys get one start, and its run has that event anyway. So the list is stored only from a key's second start on.
  */
 
-import { identityOf } from './ids.ts';
+import { IDS_MAX, identityOf } from './ids.ts';
 
-const STARTS_MAX = 100;
+/** Why a start has led to no run. */
+export const DROP_REASONS = {
+  ignored: "its job was open, and ifOpen is 'ignore'",
+  otherData: 'the key already has a run with other data',
+} as const;
 
-/** Most keys get one start, so the list begins with their second. */
-export type KnownStarts = readonly (readonly [identity: string, atMs: number, run: number])[];
+export type DropReason = keyof typeof DROP_REASONS;
 export type StartId = Parameters<typeof identityOf>[0];
+
+/** The oldest first. Up to data format 11, a start had only its first three fields. */
+export type KnownStarts = readonly StoredStart[];
+type StoredStart = readonly [identity: string, atMs: number, run: number, digest?: string, dropped?: DropReason];
+
+export interface KnownStart {
+  /** The number of the run that it has led to, or that was in its way. */
+  readonly run: number;
+  /** When it was handled. Absent for the event of the key's run. */
+  readonly atMs?: number;
+  /** The digest of its data. Absent for the event of the key's run, which has the data itself. */
+  readonly digest?: string | undefined;
+  readonly dropped?: DropReason | undefined;
+}
 
 export interface KeyStarts {
   readonly starts: KnownStarts | undefined;
@@ -19,26 +38,42 @@ export interface KeyStarts {
 }
 
 export function withStart(
-  { starts, event }: Omit<KeyStarts, 'number'>,
-  [start, atMs, run]: readonly [start: StartId, atMs: number, run: number],
-  nowMs: number,
+  starts: KnownStarts,
+  start: StartId,
+  { atMs, run, digest, dropped }: KnownStart & { readonly atMs: number; readonly digest: string },
 ): KnownStarts {
-  const first = event === undefined ? [] : [[identityOf(event), nowMs, 0] as const];
-  return [...(starts ?? first), [identityOf(start), atMs, run] as const].slice(-STARTS_MAX);
+  const fields = [identityOf(start), atMs, run, digest] as const;
+  const stored: StoredStart = dropped === undefined ? fields : [...fields, dropped];
+  return [...starts, stored].slice(-IDS_MAX);
 }
 
-/** The number of the run that this start has led to, unless it was handled before `sinceMs`. */
-export function runOfStart(
-  { starts, event, number = 0 }: KeyStarts,
-  start: StartId,
-  sinceMs = -Infinity,
-): number | undefined {
+export function findStart({ starts, event, number = 0 }: KeyStarts, start: StartId): KnownStart | undefined {
   const identity = identityOf(start);
-  if (event !== undefined && identity === identityOf(event)) return number;
-  return starts?.findLast(([known, atMs]) => known === identity && atMs > sinceMs)?.[2];
+  if (event !== undefined && identity === identityOf(event)) return { run: number };
+  const stored = starts?.findLast(([known]) => known === identity);
+  if (stored === undefined) return undefined;
+  const [, atMs, run, digest, dropped] = stored;
+  return { run, atMs, digest, dropped };
+}
+
+/** Finds the start that this one repeats. A start of a replaced run counts only if it was handled after `sinceMs`. */
+export function findOriginal(key: KeyStarts, start: StartId, sinceMs: number): KnownStart | undefined {
+  const known = findStart(key, start);
+  if (known?.atMs === undefined) return known;
+  if (known.atMs === NEVER_HANDLED_MS) return undefined;
+  const isReplaced = known.run < (key.number ?? 0);
+  return isReplaced && known.atMs <= sinceMs ? undefined : known;
+}
+
+/** The time of a refused request. `result` still finds it, and its caller may try again as if for the first time. */
+export const NEVER_HANDLED_MS = Number.MIN_SAFE_INTEGER;
+
+/** Lets the starts that have led to one run lead to another. */
+export function redirectStarts(starts: KnownStarts | undefined, from: number, to: number): KnownStarts | undefined {
+  return starts?.map(([identity, atMs, run, ...rest]) => [identity, atMs, run === from ? to : run, ...rest]);
 }
 
 /** Whether the list has every start that the key has handled. A start that is missing was then dropped, as by `runtime.cancel`. */
 export function isComplete(starts: KnownStarts = []): boolean {
-  return starts.length < STARTS_MAX;
+  return starts.length < IDS_MAX;
 }

@@ -62,3 +62,17 @@ export function copyOfParsed(whole: unknown): unknown {
   noteCopy(values * CHARS_PER_VALUE);
   return result;
 }
+
+/** Finds a promise whose `await` is missing. A database's query often is one only by its `then`. @returns its path, or null */
+export function promiseIn(value: unknown, path: string, seen = new Set<object>(), depth = 0): string | null {
+  if (typeof value !== 'object' || value === null || seen.has(value) || depth === DEPTH_MAX) return null;
+  // JSON does not look into an object that has its own form.
+  if (typeof Reflect.get(value, 'toJSON') === 'function' || ArrayBuffer.isView(value)) return null;
+  if (typeof Reflect.get(value, 'then') === 'function') return path;
+  seen.add(value);
+  for (const [name, inner] of Object.entries(value)) {
+    const found = promiseIn(inner, `${path}.${name}`, seen, depth + 1);
+    if (found !== null) return found;
+  }
+  return null;
+}

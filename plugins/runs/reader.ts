@@ -6,7 +6,8 @@
 import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
 import { COMMANDS, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
-import type { StartId } from './known-starts.ts';
+import { identityOf } from './ids.ts';
+import { DROP_REASONS, findStart, type KeyStarts, type StartId } from './known-starts.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf, type RunPosition } from './position.ts';
 import { type RunActions, type RunRow, rowOf } from './run-row.ts';
@@ -16,6 +17,8 @@ import { hasEnded, idOf, type RunChange, type RunPhase, type WorkflowRun } from 
 export interface WantedRun {
   readonly run?: number | undefined;
   readonly start?: StartId | undefined;
+  /** The caller has named that start. So no other run may stand in for it, if it was dropped or is unknown. */
+  readonly isNamed?: true;
 }
 
 export interface RunReader {
@@ -27,6 +30,8 @@ export interface RunReader {
   outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
   /** What a wait for this open run depends on. Without it, each change of the key leads to a read. */
   endDependsOn?(key: CurrentKey, run: number): Reading['dependsOn'];
+  /** The starts that the key has handled. */
+  startsOf(key: CurrentKey): KeyStarts;
   /** From what is committed. Undefined if the key's state is not a run. */
   listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
 }
@@ -106,6 +111,7 @@ function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
 function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undefined): Reading {
   const events = eventsOf(key);
   const starts = events.map(({ event }) => event).filter(({ type }) => type === reader.startOn);
+  if (asked?.isNamed && asked.start !== undefined) return readResultOfStart(reader, key, asked.start, starts);
   if (asked === undefined && events.some(({ event }) => isCancel(reader, event))) {
     const { status, error } = reader.current(key, events) ?? {};
     if (status === 'cancelled') return { value: { status, run: 0, error } satisfies RunOutcome };
@@ -114,6 +120,29 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
   const wanted = asked ?? { start: last && { source: last.source, id: last.id, redriveof: last.redriveof } };
   const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
+  return readOutcome(reader, key, wanted);
+}
+
+function readResultOfStart(
+  reader: RunReader,
+  key: CurrentKey,
+  start: StartId,
+  unhandled: readonly CloudEvent[],
+): Reading {
+  const known = findStart(reader.startsOf(key), start);
+  const identity = identityOf(start);
+  // Only a repeat of the run's own event is sure to change nothing. An older id may have expired.
+  const isOwnEvent = known !== undefined && known.atMs === undefined;
+  if (!isOwnEvent && unhandled.some((event) => identityOf(event) === identity))
+    return stillOpen({ status: 'open', run: 0, wanted: { start, isNamed: true } });
+  if (known === undefined) return { value: { status: 'missing', run: 0 } satisfies RunOutcome };
+  const { run, dropped } = known;
+  if (dropped === undefined) return readOutcome(reader, key, { run });
+  const error = `it was dropped, because ${DROP_REASONS[dropped]}`;
+  return { value: { status: 'failed', run, error } satisfies RunOutcome };
+}
+
+function readOutcome(reader: RunReader, key: CurrentKey, wanted: WantedRun): Reading {
   const outcome = outcomeOf(reader, key, wanted);
   if (outcome.status === 'open') {
     const reading = stillOpen({ ...outcome, wanted: { run: outcome.run } });

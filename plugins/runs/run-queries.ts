@@ -15,7 +15,11 @@ import type { RunChange, RunCounts, WorkflowRun } from './run-state.ts';
 /** What `runsOf` needs. An app, any other runtime and a test topology have it. */
 export interface RunsRuntime {
   publish(topic: TopicRef, event: EventInit): Promise<void>;
-  request(topic: string, event: EventInit, options: ResultOptions & { readonly pipeline: string }): Promise<unknown>;
+  request(
+    topic: string,
+    event: EventInit,
+    options: Omit<ResultOptions, 'id'> & { readonly pipeline: string },
+  ): Promise<unknown>;
   catchUp(pipeline: string): Promise<Readonly<Record<string, number>>>;
   stateOf<State>(pipeline: string, key: string): Promise<State | undefined>;
   stateOf$<State>(pipeline: string, key: string): Observable<State | undefined>;
@@ -45,8 +49,10 @@ export interface RunsRuntime {
   ): Response;
 }
 
-/** The options of `result`. Neither cancels the run. */
+/** The options of `result`. A timeout or an abort does not cancel the run. */
 export interface ResultOptions {
+  /** Waits for the run of the start with this `id`, and rejects if that start was dropped. Default: the key's latest start. */
+  readonly id?: string | undefined;
   /** Default: no limit. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -156,7 +162,7 @@ export class RunQueries {
           { type: 'result', wanted },
           options,
         )) as Waited<AwaitedOutcome>,
-      () => this.#requestOutcome(key, wanted?.run, options),
+      () => this.#requestOutcome(key, wanted ?? {}, options),
     );
   }
 
@@ -175,10 +181,13 @@ export class RunQueries {
     return Array.isArray(leftBehind) && leftBehind.some(({ pipeline }) => pipeline === this.pipeline);
   }
 
-  /** Why the key's last event of this type is a dead letter; undefined if it has none. */
-  async refusalOf(key: string, type: string): Promise<string | undefined> {
-    const isStart = ({ event }: Letter): boolean =>
-      propertiesOf(event).partitionkey === key && propertiesOf(event).type === type;
+  /** Why the key's last event of this type, and with this id if you pass one, is a dead letter. Undefined if it has none. */
+  async refusalOf(key: string, type: string, id?: string): Promise<string | undefined> {
+    const isStart = (letter: Letter): boolean => {
+      const event = propertiesOf(letter.event);
+      const hasId = id === undefined || id === (event.redriveof ?? event.id);
+      return event.partitionkey === key && event.type === type && hasId;
+    };
     return (await this.#peeking?.deadLetters(this.pipeline))?.findLast(isStart)?.cause.message;
   }
 
@@ -204,9 +213,10 @@ export class RunQueries {
   /** Without a run's number, the reply comes at once. */
   async #requestOutcome(
     key: string,
-    run: number | undefined,
+    { run, isNamed }: WantedRun,
     { waitMs, signal }: WaitOptions,
   ): Promise<Waited<AwaitedOutcome | undefined>> {
+    if (isNamed) throw new RangeError("the worker's release cannot find a run by its start: call result without an id");
     const timeoutMs = run === undefined ? Math.max(waitMs, WORKER_WAIT_MS) : Math.max(waitMs, 1);
     let outcome: RunOutcome;
     try {

@@ -1,6 +1,5 @@
 /** `runsOf`: one handle for the runs of a workflow or a job. It only uses the methods that every kind of runtime has. */
 
-import { randomUUID } from 'node:crypto';
 import type { Observable } from 'rxjs';
 import {
   defineTopic,
@@ -10,65 +9,35 @@ import {
   type StreamHold,
   type TopicRef,
 } from '../../core/hooks/index.ts';
+import {
+  type CancelOptions,
+  check,
+  checkedId,
+  checkPrefix,
+  checkSelection,
+  checkStartData,
+  checkStartOptions,
+  type RetryRunOptions,
+  type RunSelection,
+  type RunStreamOptions,
+  refusePromise,
+  type StartOptions,
+  withoutUndo,
+} from './arguments.ts';
 import { awaitResult, within } from './await-result.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
 import { countWork, LABELS_OF_PHASE } from './counts.ts';
 import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
-import { faultInOptions } from './options.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
+import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
-import { PHASES, type RunChange, type RunCounts, type RunPhase, type WorkflowRun } from './run-state.ts';
+import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
-const STATUSES: readonly unknown[] = ['running', 'held', ...ENDS];
 const COMMANDS_AT_ONCE = 200;
 const COMMAND_TIMEOUT_MS = 3_600_000;
-/** What a worker can store for a run. The start's event needs some of the room. */
-const START_MAX = { keyChars: 65_536, dataBytes: 4_499_000 };
-
 type End = StreamEnd<(typeof ENDS)[number]>;
-
-/** The options of `start`. */
-export interface StartOptions {
-  /** Default: a new key, which sorts by time. */
-  readonly key?: string | undefined;
-  /** The run begins so long after its start was stored. */
-  readonly delayMs?: number | undefined;
-  /** From 1 (first) to 5. Default 3. */
-  readonly priority?: number | undefined;
-  /** For a job: replaces `retry.attempts`. */
-  readonly attempts?: number | undefined;
-  /** For a job: what this start does if the key's job is waiting, delayed or running. Default: the definition's `ifOpen`. */
-  readonly ifOpen?: 'update' | 'reschedule' | 'ignore' | undefined;
-}
-
-/** Selects runs. The status `running` includes those that are waiting, delayed or suspended. */
-export interface RunSelection {
-  readonly prefix?: string | undefined;
-  readonly status?: 'running' | 'held' | 'done' | 'failed' | 'cancelled' | undefined;
-  readonly phase?: RunPhase | undefined;
-}
-
-/** The options of `stream` and `streamResponse`. */
-export interface RunStreamOptions {
-  /** Adds the chunks `held` and `resumed`. Default false. */
-  readonly holds?: boolean | undefined;
-}
-
-/** The options of `cancel`. */
-export interface CancelOptions {
-  /** Spares the runs that are in a step. Default false. */
-  readonly keepRunning?: boolean | undefined;
-  /** With false, the run and its children end without further undos, also if they are being undone. Default true. */
-  readonly undo?: boolean | undefined;
-}
-
-/** The options of `retry`. */
-export interface RetryRunOptions {
-  /** Gives held runs this version first: for those that began under a deploy that forgot to raise it. */
-  readonly version?: number | undefined;
-}
 
 /**
  * Returns the handle for the runs of a workflow or a job. It opens nothing.
@@ -93,7 +62,8 @@ export function runsOf<Data, Result>(
 
 /** What `runsOf` returns. */
 export class Runs<Data = unknown, Result = unknown> {
-  readonly #runtime: RunsRuntime;
+  /** A test topology has `newEventId`, so that its ids follow from its seed. */
+  readonly #runtime: RunsRuntime & { newEventId?(): string };
   readonly #queries: RunQueries;
   readonly #definition: RunPlugin;
   readonly #pipeline: string;
@@ -115,7 +85,9 @@ export class Runs<Data = unknown, Result = unknown> {
   }
 
   /**
-   * Resolves once the start is stored, also while no worker runs.
+   * Resolves once the start is stored, also while no worker runs. If the outcome is unknown, the error has a `key` and an `id`: repeat
+   * the call with those, and it counts once.
+   * @throws TypeError if the data has a promise
    * @throws EventDataError if the data does not match `input`; RangeError if the data or the key is too large to run
    */
   async start(
@@ -124,25 +96,23 @@ export class Runs<Data = unknown, Result = unknown> {
       : [data: Data, options?: StartOptions]
   ): Promise<{ readonly key: string }> {
     const { startOn: type = 'start', runs } = this.#definition;
-    check('start', options, ['key', 'delayMs', 'priority', ...(runs?.isJob ? ['attempts', 'ifOpen'] : [])]);
-    const { key = newKey(), delayMs, priority, attempts, ifOpen } = options;
-    if (priority !== undefined && ![1, 2, 3, 4, 5].includes(priority))
-      throw new RangeError(`start needs a priority from 1 (first) to 5, found ${priority}`);
-    if (ifOpen !== undefined && !['update', 'reschedule', 'ignore'].includes(ifOpen))
-      throw new RangeError(`start needs update, reschedule or ignore for ifOpen, found ${JSON.stringify(ifOpen)}`);
-    checkSizes(key, data);
-    // As numbers, attributes have only 32 bits.
-    const more = {
-      priority,
-      workflowdelayms: delayMs?.toString(),
-      workflowattempts: attempts?.toString(),
-      workflowifopen: ifOpen,
-    };
-    const attributes = Object.fromEntries(Object.entries(more).filter(([, value]) => value !== undefined));
-    const stored = this.#store(this.#startTopic, { ...eventOf(key, type, data), ...attributes });
+    checkStartOptions(options, runs?.isJob);
+    checkStartData(data, runs?.input !== undefined);
+    const givenId = checkedId('start', options.id);
+    const { key = keyFor(givenId) } = options;
+    const id = givenId ?? this.#newId();
+    const stored = this.#store(this.#startTopic, { ...eventOf(key, type, data), id, ...attributesOf(options) });
     if (options.key !== undefined) this.#noteStoring(key, stored);
-    await stored;
+    try {
+      await stored;
+    } catch (error) {
+      throw withKeyAndId(error, { key, id });
+    }
     return { key };
+  }
+
+  #newId(): string {
+    return this.#runtime.newEventId?.() ?? newId();
   }
 
   /** @param mayAwait  whether the event may wait for a worker that nobody has seen yet */
@@ -158,21 +128,24 @@ export class Runs<Data = unknown, Result = unknown> {
   }
 
   #noteStoring(key: string, stored: Promise<void>): void {
-    const forget = (): void => void (this.#storing.get(key) === storing && this.#storing.delete(key));
+    const forget = (): void => {
+      if (this.#storing.get(key) === storing) this.#storing.delete(key);
+    };
     const storing = Promise.resolve(stored).then(forget, forget);
     this.#storing.set(key, storing);
   }
 
   /**
-   * Waits for the run that the key's latest earlier start has led to, also through restarts.
+   * Waits for the run that the key's latest earlier start has led to, also through restarts. With `id`, it waits for the run of that start.
    * @throws RequestError with `failed` and the run's error as its `cause`, `cancelled` or `timeout`; RangeError if the key has no run
    */
   async result(key: string, options: ResultOptions = {}): Promise<Result> {
     const { timeoutMs, ...others } = { ...options };
     // `Infinity` is what is left of a deadline that was never set.
-    check('result', timeoutMs === Infinity ? others : options, ['timeoutMs', 'signal']);
+    check('result', timeoutMs === Infinity ? others : options, ['timeoutMs', 'signal', 'id']);
     checkKey(key);
-    const awaited = { key, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
+    const id = checkedId('result', options.id);
+    const awaited = { key, id, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
     // `Result` is the type of what `run` has returned.
     return (await awaitResult(this.#queries, awaited, options).catch(this.#explain)) as Result;
   }
@@ -200,9 +173,29 @@ export class Runs<Data = unknown, Result = unknown> {
     return this.#queries.changes$();
   }
 
-  /** Stores an event for the run's `waitFor`. */
-  async send(key: string, type: string, data?: unknown): Promise<void> {
-    await this.#store(this.#topic, eventOf(key, type, data), () => this.#queries.isAwaited());
+  /**
+   * Stores an event for the run's `waitFor`. Another event with the same key, type and `id` changes nothing. If the outcome is unknown,
+   * the error has the `key` and the `id` with which to repeat the call.
+   * @throws TypeError if the data has a promise
+   */
+  send(key: string, type: string, data: unknown, options: Pick<StartOptions, 'id'> | undefined): Promise<void>;
+  /** The same, with a new id. */
+  send(key: string, type: string, data?: unknown): Promise<void>;
+  async send(key: string, type: string, data?: unknown, options: Pick<StartOptions, 'id'> = {}): Promise<void> {
+    // A bound `send` may be passed to `map`, which gives it an index.
+    if (typeof options !== 'number') check('send', options, ['id']);
+    refusePromise('send', data);
+    const id = checkedId('send', options.id) ?? this.#newId();
+    try {
+      await this.#storeForRun({ ...eventOf(key, type, data), id });
+    } catch (error) {
+      throw withKeyAndId(error, { key, id });
+    }
+  }
+
+  /** Unlike a start, it waits only for a worker that other work already waits for. */
+  #storeForRun(event: EventInit): Promise<void> {
+    return this.#store(this.#topic, event, () => this.#queries.isAwaited());
   }
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
@@ -213,12 +206,13 @@ export class Runs<Data = unknown, Result = unknown> {
     check('cancel', withoutUndo(options), ['keepRunning', 'undo']);
     if (typeof which !== 'string') {
       checkSelection('cancel', withoutUndo(which), ['keepRunning', 'undo']);
+      checkPrefix('cancel', which);
       // A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs.
       const usual = ['held', 'running', ...(this.#definition.runs?.isJob ? [] : ['failed'])];
       return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, usual);
     }
     const to = { pipeline: this.#pipeline };
-    await this.send(which, COMMANDS.cancel, { ...options, to });
+    await this.#storeForRun(eventOf(which, COMMANDS.cancel, { ...options, to }));
     const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, { ...options, unless: to }, signal);
     await within(WORKER_WAIT_MS, undefined, notify).catch(async (error: unknown) => {
       // The name is wrong. After any other error, the stored cancel still counts.
@@ -240,6 +234,7 @@ export class Runs<Data = unknown, Result = unknown> {
       throw new RangeError(`retry needs a whole number from 1 as its version, found ${JSON.stringify(version)}`);
     if (typeof which !== 'string') {
       checkSelection('retry', which, []);
+      checkPrefix('retry', which);
       return await this.#commandAll(COMMANDS.retry, { ...which, version }, ['failed', 'held']);
     }
     if (await this.#queries.request(which, COMMANDS.retry, { version })) return 1;
@@ -346,6 +341,16 @@ export class Runs<Data = unknown, Result = unknown> {
   }
 }
 
+/** As numbers, attributes have only 32 bits. So the delay and the attempts travel as strings. */
+function attributesOf({ priority, delayMs, attempts, ifOpen }: StartOptions): Readonly<Record<string, unknown>> {
+  const attributes: Record<string, unknown> = {};
+  if (priority !== undefined) attributes.priority = priority;
+  if (delayMs !== undefined) attributes.workflowdelayms = String(delayMs);
+  if (attempts !== undefined) attributes.workflowattempts = String(attempts);
+  if (ifOpen !== undefined) attributes.workflowifopen = ifOpen;
+  return attributes;
+}
+
 function phaseOf({ status, phase }: WorkflowRun): RunPhase {
   if (phase !== undefined) return phase;
   if (status !== 'running' && status !== 'not-started') return status;
@@ -356,60 +361,4 @@ function phaseOf({ status, phase }: WorkflowRun): RunPhase {
 function streamOptionsOf(options: RunStreamOptions | undefined) {
   if (typeof options === 'object') check('stream', options, ['holds']);
   return { untilStatus: ENDS, ...(options?.holds === true && { holds: true }) };
-}
-
-function checkSizes(key: string, data: unknown): void {
-  checkKey(key);
-  if (key.length > START_MAX.keyChars)
-    throw new RangeError(`start needs a key of up to ${START_MAX.keyChars} characters, found ${key.length}`);
-  const bytes = bytesOf(data);
-  if (bytes > START_MAX.dataBytes)
-    throw new RangeError(
-      `start needs data of up to ${START_MAX.dataBytes} bytes as JSON, found ${bytes}: store it elsewhere, and pass its address`,
-    );
-}
-
-function bytesOf(data: unknown): number {
-  try {
-    return Buffer.byteLength(JSON.stringify(data) ?? '');
-  } catch {
-    // `publish` says what is wrong with it, unless the schema of `input` turns it into JSON.
-    return 0;
-  }
-}
-
-function check(method: string, options: unknown, known: readonly string[]): void {
-  const fault = faultInOptions(options, known);
-  if (fault !== null) throw new TypeError(`${method} ${fault}`);
-}
-
-/**
- * Checks a cancel's option `undo`, which is a boolean, and then removes it. `check` knows `undo` only as a step's function, and would
- * refuse it.
- */
-function withoutUndo<Options extends CancelOptions>(options: Options): Options {
-  if (options?.undo === undefined) return options;
-  if (typeof options.undo !== 'boolean') throw new TypeError('cancel needs true or false for undo');
-  return { ...options, undo: undefined };
-}
-
-/** A misspelled filter would select everything. */
-function checkSelection(method: string, which: RunSelection, more: readonly string[]): void {
-  if (typeof which !== 'object' || which === null || Array.isArray(which))
-    throw new TypeError(`${method} needs ${method === 'list' ? '' : 'a key, or '}{ prefix, status, phase }`);
-  check(method, which, ['prefix', 'status', 'phase', ...more]);
-  if (which.phase !== undefined && !PHASES.includes(which.phase))
-    throw new RangeError(`${method} has no phase ${which.phase}: use ${PHASES.join(', ')}`);
-  if (which.status !== undefined && !STATUSES.includes(which.status))
-    throw new RangeError(
-      `${method} has no status ${which.status}: use ${STATUSES.join(', ')}. For runs that are waiting or delayed, use phase`,
-    );
-}
-
-let lastKeyTime = 0;
-
-/** Returns a new key for a run. The key has no slash, because the part before a slash would count as a tenant. */
-function newKey(): string {
-  lastKeyTime = Math.max(lastKeyTime + 1, 1000 * Date.now());
-  return `${lastKeyTime.toString(36).padStart(11, '0')}-${randomUUID().slice(-12)}`;
 }

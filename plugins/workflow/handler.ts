@@ -36,6 +36,7 @@ import { addEarlyEvent, expireEarlyEvents, keepEvent } from './life/early-events
 import { awaitNewerCode, lookForNewerCode } from './life/newer-runs.ts';
 import { onFailureStep } from './life/on-failure.ts';
 import { obeyParent, tellParent } from './life/parent.ts';
+import { rememberEvent, skipRepeat } from './life/repeats.ts';
 import { askForResult, giveResults } from './life/results.ts';
 import { beginNext, keepsEventForNext, recordStart } from './life/starts.ts';
 import { Turn } from './life/turn.ts';
@@ -81,8 +82,9 @@ export class WorkflowHandler {
   async handle(event: CloudEvent, call: Call): Promise<TypedResult> {
     if (this.#skips(call)) return {};
     const state = stateIn(call);
-    const isForAnyRun = event.type === this.#workflow.startOn || isCommand(event);
-    if (!isForAnyRun && state !== undefined && hasEnded(state) && rowOf(state).event === 'ignore') {
+    // With `restart`, the key also remembers an event that it ignores. Otherwise a repeat would reach its next run.
+    const needsTurn = event.type === this.#workflow.startOn || isCommand(event) || this.#workflow.restart;
+    if (!needsTurn && state !== undefined && hasEnded(state) && rowOf(state).event === 'ignore') {
       this.#ignore(event, call);
       return {};
     }
@@ -93,6 +95,7 @@ export class WorkflowHandler {
       else if (hasEnded(head) || (head.stuck?.hasLetter && head.stuck.rejectsCallers)) {
         if (event.type === this.#workflow.startOn) turn.answer();
       } else if (head.status === 'running') await turn.proceed();
+      rememberEvent(turn, event);
     });
   }
 
@@ -102,6 +105,7 @@ export class WorkflowHandler {
 
   /** @returns false for an event that the run has to keep for a wait */
   async #record(turn: Turn, event: CloudEvent, call: Call): Promise<boolean> {
+    if (skipRepeat(turn, event)) return true;
     const { startOn, cancelOn } = this.#workflow;
     const { run, replies } = turn;
     const { type } = event;
@@ -245,6 +249,7 @@ export class WorkflowHandler {
     const keep = async (turn: Turn): Promise<void> => {
       const { run } = turn;
       if (!(await this.#record(turn, event, call))) keepEvent(run, event, storedAtMsOf(call, run.nowMs));
+      rememberEvent(turn, event);
       if (!run.isStopped) Object.assign(turn.timers, { forget: null, continue: { at: run.nowMs } });
     };
     return { ...(await this.#turn(call, keep, state)), handled: true };

@@ -2,6 +2,13 @@
 
 export { defineJob, type JobContext, type JobOptions, type JobSettings } from '../job/define.ts';
 export type { JobSchedule } from '../job/schedule.ts';
+export type {
+  CancelOptions,
+  RetryRunOptions,
+  RunSelection,
+  RunStreamOptions,
+  StartOptions,
+} from '../runs/arguments.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 export type { RunPlugin, RunSettings, StartData, StartEvent } from '../runs/definition.ts';
 export { retryRun } from '../runs/retry-run.ts';
@@ -17,15 +24,7 @@ export type {
   UndoRecord,
   WorkflowRun,
 } from '../runs/run-state.ts';
-export {
-  type CancelOptions,
-  type RetryRunOptions,
-  type RunSelection,
-  type RunStreamOptions,
-  type Runs,
-  runsOf,
-  type StartOptions,
-} from '../runs/runs-of.ts';
+export { type Runs, runsOf } from '../runs/runs-of.ts';
 export {
   type CallOptions,
   type ChildOptions,

@@ -4,7 +4,7 @@ import type { CurrentKey, Delivery, LabelSettings, Reading } from '../../core/ho
 import { COMMANDS, type Conditions, cancelText, dueAtMsOf, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { runIdOf } from '../runs/ids.ts';
-import { isComplete, type KeyStarts, runOfStart } from '../runs/known-starts.ts';
+import { findStart, isComplete, type KeyStarts } from '../runs/known-starts.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
@@ -12,6 +12,7 @@ import { issueInRun } from '../runs/run-schema.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { outcomeOf } from './life/results.ts';
 import type { Workflow } from './replay/replay.ts';
+import { KNOWN_EVENT_PREFIX, type KnownEvent, KnownEvents } from './stored/known-events.ts';
 import { isRetried, type Life, rowOf } from './stored/phases.ts';
 import { type Run, type RunHead, type StoredStart, taskNameOf } from './stored/run.ts';
 import { isHead, RUN_VIEW, upgrade } from './view.ts';
@@ -26,11 +27,13 @@ export function readerOf(workflow: Definition): RunReader {
     startOn: workflow.startOn,
     cancelOn: workflow.cancelOn,
     current(key, events) {
-      const run = events.reduce((before, one) => preview(workflow, key, before, one), committedRun(key));
+      const news = withoutRepeatedCancels(workflow, key, events);
+      const run = news.reduce((before, one) => preview(workflow, key, before, one), committedRun(key));
       return run && { ...run, phase: phaseOf(run, key) };
     },
     outcomeOf: (key, wanted) => committedOutcome(workflow, key, wanted),
     endDependsOn,
+    startsOf,
     listed,
   };
 }
@@ -41,6 +44,13 @@ function endDependsOn({ state, labels }: CurrentKey, run: number): Reading['depe
   const { status } = labels;
   if (!isCurrentRun || (status !== 'running' && status !== 'held')) return undefined;
   return { status, entry: outcomeEntry(run) };
+}
+
+function withoutRepeatedCancels({ cancelOn }: Definition, key: CurrentKey, events: readonly Delivery[]) {
+  if (!events.some(({ event }) => event.type === cancelOn)) return events;
+  const known = new KnownEvents();
+  for (const { name, value } of key.entries.list<KnownEvent>({ prefix: KNOWN_EVENT_PREFIX })) known.load(name, value);
+  return events.filter(({ event }) => event.type !== cancelOn || known.compare(event) === 'new');
 }
 
 function listed({ state, labels }: CurrentKey): ReturnType<RunReader['listed']> {
@@ -74,8 +84,7 @@ function preview(
 ): WorkflowRun | undefined {
   const { type, data } = delivery.event;
   if (type === workflow.startOn) {
-    const replaces =
-      workflow.restart && run && hasEnded(run) && runOfStart(startsOf(key), delivery.event) === undefined;
+    const replaces = workflow.restart && run && hasEnded(run) && findStart(startsOf(key), delivery.event) === undefined;
     return run === undefined || isShownRefusal(run) || replaces ? newRun(workflow, key, delivery) : run;
   }
   if (run === undefined || isShownRefusal(run)) return run;
@@ -132,7 +141,7 @@ function committedOutcome({ restart }: Definition, key: CurrentKey, { run, start
   const stored = state as RunHead | WorkflowRun;
   const head = isHead(stored) ? stored : ({ ...stored, number: 0 } as unknown as RunHead);
   const known = start && startsOf(key);
-  const wanted = run ?? (start && known && runOfStart(known, start));
+  const wanted = run ?? (start && known && findStart(known, start)?.run);
   // Without `restart`, every start leads to the key's one run.
   if (restart && wanted === undefined && known?.event && !head.deadStart && isComplete(known.starts))
     return lostOutcome(0);

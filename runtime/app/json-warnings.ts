@@ -1,25 +1,33 @@
-/** Warns, once for each topic, when a durable topic without a definition stores data that JSON cannot hold. */
+/** Warns, once for each topic and kind of value, when a durable topic without a definition stores data that JSON cannot hold. */
 
-import { jsonChangeIn } from '../../core/events/envelope/json-change.ts';
+import { jsonLossesIn } from '../../core/events/envelope/json-change.ts';
+import type { Pipelines } from '../events/pipeline/pipelines.ts';
 import type { Log } from '../kit/logger.ts';
 
 /** So many events of each type are checked, and after them one of each batch: checking all would slow publishing. */
 const CHECKED_OF_TYPE = 16;
 const TYPES_MAX = 1000;
+const ADVICE = 'Convert it first; a topic from defineTopic refuses such values';
 
 type Published = readonly { readonly type: string; readonly data?: unknown }[];
+
+/** A topic in memory keeps its values, and a schema may encode them in its own way. */
+export function storesJson(pipelines: Pipelines | null, topic: string): boolean {
+  if (pipelines?.schemaOf(topic)?.encodes === true) return false;
+  return pipelines?.status().topics.find(({ name }) => name === topic)?.guarantee !== 'at-most-once';
+}
 
 /** @param storesJson  whether a topic stores its data as JSON */
 export function jsonWarnings(
   log: Log,
   storesJson: (topic: string) => boolean,
 ): (topic: string, events: Published) => void {
-  /** How many events of each type were checked, by topic. Null once there is nothing more to warn about. */
-  const checked = new Map<string, Map<string, number> | null>();
+  /** By topic: how many events of each type were checked, and the kinds of values that were found. */
+  const topics = new Map<string, { readonly counts: Map<string, number>; readonly found: Set<string> }>();
   return (topic, events) => {
-    if (!checked.has(topic)) checked.set(topic, new Map());
-    const counts = checked.get(topic);
-    if (counts === null || counts === undefined) return;
+    const seen = topics.get(topic) ?? { counts: new Map<string, number>(), found: new Set<string>() };
+    topics.set(topic, seen);
+    const { counts, found } = seen;
     let usualType: string | null = null;
     for (const event of events) {
       if (event == null) return; // a remote publish is refused only later
@@ -29,12 +37,11 @@ export function jsonWarnings(
       if (count < CHECKED_OF_TYPE) counts.set(type, count + 1);
       else usualType = type;
       if (count === CHECKED_OF_TYPE && event !== events[0]) continue;
-      const change = jsonChangeIn(event.data, 'data');
-      if (change?.isLoss !== true) continue;
-      checked.set(topic, null);
-      const advice = 'Convert it first; a topic from defineTopic refuses such values';
-      if (storesJson(topic)) log('warn', `topic ${topic} loses data of its ${type} events: ${change.text}. ${advice}`);
-      return;
+      for (const [kind, text] of jsonLossesIn(event.data, 'data')) {
+        if (found.has(kind) || found.size === TYPES_MAX) continue;
+        found.add(kind);
+        if (storesJson(topic)) log('warn', `topic ${topic} loses data of its ${type} events: ${text}. ${ADVICE}`);
+      }
     }
   };
 }

@@ -71,7 +71,7 @@ import { restoreOf, storeDirectoryOf } from './data-directories.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { sessionsFolderOf } from './join/join-folder.ts';
 import { type ClaimResponse, hasStoredPipelines, standInConfig } from './join/stand-in.ts';
-import { jsonWarnings } from './json-warnings.ts';
+import { jsonWarnings, storesJson } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
 import type { TopicPlaces } from './move/topic-places.ts';
 import type { ExternalTopics, OpenExternalTopic } from './observers/external-topics.ts';
@@ -225,7 +225,7 @@ export class Runtime extends CoordinatedOperations {
     this.#observe = observe;
     this.#logObservers = new observe.LogObservers();
     this.#externalTopics = new observe.ExternalTopics();
-    this.#warnOfJson = jsonWarnings(log, (topic) => this.#storesJson(topic));
+    this.#warnOfJson = jsonWarnings(log, (topic) => storesJson(this.#pipelines, topic));
     this.#own = new OwnZnodes({ trusted, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
       const [{ openEventLog }, { clientZnodes }, { openingMoves }] = await Promise.all([
@@ -951,12 +951,6 @@ export class Runtime extends CoordinatedOperations {
     const topic = pipelines?.externalTopic(name);
     if (pipelines === null || topic === undefined) return null;
     return { topic, decode: (deliveries) => pipelines.decode(name, deliveries), life$: pipelines.events(name) };
-  }
-
-  #storesJson(topic: string): boolean {
-    const pipelines = this.#pipelines;
-    if (pipelines?.schemaOf(topic)?.encodes === true) return false;
-    return pipelines?.status().topics.find(({ name }) => name === topic)?.guarantee !== 'at-most-once';
   }
 
   #portsOf(id: PeerId): ReplicaPorts {

@@ -5,10 +5,13 @@ export interface JsonChange {
   readonly text: string;
   /** False: the value has its own JSON form, as a Date has. */
   readonly isLoss: boolean;
+  /** For a loss: what JSON cannot hold. */
+  readonly kind?: string;
 }
 
 /** Deeper data is assumed to be a cycle. */
 const DEPTH_MAX = 200;
+const CYCLE = 'a cycle';
 
 /**
  * Returns the first loss, or else the first change, or null if readers get an equal value.
@@ -19,18 +22,38 @@ export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
   return change === null ? null : { ...change, text: root + change.text };
 }
 
-function changeIn(value: unknown, depth: number): JsonChange | null {
+/** The first loss of each kind, such as of a Map and of a Set. */
+export function jsonLossesIn(value: unknown, root: string): readonly (readonly [kind: string, text: string])[] {
+  const losses: (readonly [string, string])[] = [];
+  const kinds: string[] = [];
+  // Each search in a cycle would go round it again.
+  while (value !== undefined && !kinds.includes(CYCLE)) {
+    const change = changeIn(value, 0, kinds);
+    if (change?.kind === undefined) break;
+    kinds.push(change.kind);
+    losses.push([change.kind, root + change.text]);
+  }
+  return losses;
+}
+
+/** @param skipped  the kinds of losses that don't count */
+function changeIn(value: unknown, depth: number, skipped?: readonly string[]): JsonChange | null {
+  const change = anyChangeIn(value, depth, skipped);
+  return change?.kind !== undefined && skipped?.includes(change.kind) ? null : change;
+}
+
+function anyChangeIn(value: unknown, depth: number, skipped?: readonly string[]): JsonChange | null {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return null;
   if (typeof value === 'number') return Number.isFinite(value) ? null : loss(String(value));
   if (typeof value !== 'object') return loss(value === undefined ? 'undefined' : `a ${typeof value}`);
-  if (depth === DEPTH_MAX) return loss('a cycle');
+  if (depth === DEPTH_MAX) return loss(CYCLE);
   const isList = Array.isArray(value);
   const own = isList ? null : changeOfObject(value);
   if (own !== null) return own;
   let first: JsonChange | null = null;
   for (const key of isList ? value.keys() : Object.keys(value)) {
     const inner: unknown = Reflect.get(value, key);
-    const change = inner === undefined && !isList ? null : changeIn(inner, depth + 1);
+    const change = inner === undefined && !isList ? null : changeIn(inner, depth + 1, skipped);
     if (change === null) continue;
     const placed = depth > 8 ? change : { ...change, text: `.${key}${change.text}` };
     if (change.isLoss) return placed;
@@ -51,5 +74,5 @@ function changeOfObject(value: object): JsonChange | null {
 }
 
 function loss(what: string): JsonChange {
-  return { text: `: JSON cannot hold ${what}`, isLoss: true };
+  return { text: `: JSON cannot hold ${what}`, isLoss: true, kind: what };
 }

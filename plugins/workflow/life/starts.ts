@@ -13,8 +13,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Handling, RequestError } from '../../../core/hooks/index.ts';
 import { limitCallers } from '../../runs/callers.ts';
 import { cancelText, dueAtMsOf, storedAtMsOf } from '../../runs/commands.ts';
-import { causeOfRun, runIdOf } from '../../runs/ids.ts';
-import { runOfStart, withStart } from '../../runs/known-starts.ts';
+import { causeOfRun, dataDigestOf, reusedIdWarning, runIdOf } from '../../runs/ids.ts';
+import {
+  DROP_REASONS,
+  findOriginal,
+  type KnownStart,
+  type KnownStarts,
+  NEVER_HANDLED_MS,
+  withStart,
+} from '../../runs/known-starts.ts';
 import { isOwned, isSameChild } from '../../runs/owner.ts';
 import { clearRefusal } from '../../runs/refused-start.ts';
 import { hasEnded } from '../../runs/run-state.ts';
@@ -27,10 +34,8 @@ import type { Turn } from './turn.ts';
 
 /** How many events can wait for the key's next run. They must fit into one commit. */
 const NEXT_EVENTS_MAX = 20;
-/** As the time of a refused request. `result` still finds it, and its caller may try again as if for the first time. */
-const LONG_AGO_MS = Number.MIN_SAFE_INTEGER;
 const HAS_RUN = 'the key already has a run';
-const OTHER_DATA = `${HAS_RUN} with other data`;
+const OTHER_DATA = DROP_REASONS.otherData;
 const DROPPED = "is dropped, and the key's result is that run's. If each start must run, give each its own key";
 const UNDONE = 'its caller has undone the result of this run: to run it again, give its workflow restart: true';
 const EARLIER_RESULT =
@@ -49,25 +54,48 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
     if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel(cancelText(workflow.cancelOn));
     return addCaller(turn, head.callers, caller, event);
   }
-  if (!workflow.restart) return join(turn, event, caller);
-  const known = runOfStart(
-    { starts: run.extras.starts, event: run.start?.event, number: head.number },
-    event,
-    run.nowMs - workflow.keepMs,
-  );
-  if (known === (head.number ?? 0)) return join(turn, event, caller);
+  const starts = { starts: run.extras.starts, event: run.start?.event, number: head.number };
+  const original = findOriginal(starts, event, run.nowMs - workflow.keepMs);
+  if (original !== undefined && answerRepeat(turn, original, event, caller)) return;
+  if (workflow.restart) return await restart(turn, event, call, caller);
+  // A request gets its outcome as its reply.
+  if (caller === null) rememberJoin(run, event, caller, { start: run.start, number: head.number });
+  join(turn, event, caller);
+}
+
+/** @returns false if the start has to be handled as a new one */
+function answerRepeat(turn: Turn, original: KnownStart, event: CloudEvent, caller: string | null): boolean {
+  const { run } = turn;
+  const { workflow, warn } = turn.cached.services;
   const { next } = run.extras;
-  if (next !== undefined && known === next.number) return setNext(turn, next, caller);
-  if (known !== undefined && event.workflowcall !== 'retry')
-    return refuse(turn, event, caller, 'it was sent before, and its run has been replaced');
+  if (caller === null && hasOtherData(run, original, event)) warn(...reusedIdWarning(event));
+  else if (original.run === (run.head.number ?? 0) || !workflow.restart) {
+    // Somebody who redrives a start expects an effect, and so gets the warning of `join`.
+    if (caller !== null || event.redriveof !== undefined) join(turn, event, caller);
+  } else if (original.run === next?.number) setNext(turn, next, caller);
+  else if (event.workflowcall === 'retry') return false;
+  else refuse(turn, event, caller, 'it was sent before, and its run has been replaced');
+  return true;
+}
+
+function hasOtherData(run: Run, { atMs, digest }: KnownStart, event: CloudEvent): boolean {
+  if (atMs === undefined) return !hasSameData(run, event);
+  return digest !== undefined && digest !== dataDigestOf(event.data);
+}
+
+/** Handles a new start of a key that has a run. */
+async function restart(turn: Turn, event: CloudEvent, call: Handling, caller: string | null): Promise<void> {
+  const { run } = turn;
+  const { head } = run;
+  const { next } = run.extras;
   if (next !== undefined) return joinNext(turn, next, event, caller);
   const action = run.row.start;
   if (action === 'join' || (action === 'runNextIfNew' && caller !== null && hasSameData(run, event))) {
-    remember(run, event, head.number, caller === null || hasSameData(run, event) ? run.nowMs : LONG_AGO_MS);
+    rememberJoin(run, event, caller, { start: run.start, number: head.number });
     return join(turn, event, caller);
   }
   const start = { ...(await checked(turn, event, call)), number: ++head.order };
-  remember(run, event, start.number);
+  remember(run, event, { run: start.number });
   if (action !== 'replace') return setNext(turn, start, caller);
   replace(turn, start);
   addCaller(turn, head.callers, caller);
@@ -126,7 +154,7 @@ function setNext(turn: Turn, next: NewStart, caller: string | null): void {
 
 function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string | null): void {
   const isSame = hasSameData(next, event);
-  remember(turn.run, event, next.number, caller === null || isSame ? turn.run.nowMs : LONG_AGO_MS);
+  rememberJoin(turn.run, event, caller, next);
   if (caller === null || !isSame) refuse(turn, event, caller, isSame ? HAS_RUN : OTHER_DATA);
   else setNext(turn, next, caller);
 }
@@ -177,9 +205,25 @@ export function addCaller({ run, replies }: Turn, callers: string[], caller: str
   limitCallers(callers, run.start?.event, replies);
 }
 
-function remember(run: Run, event: CloudEvent, number = 0, atMs = run.nowMs): void {
-  run.setExtra(
-    'starts',
-    withStart({ starts: run.extras.starts, event: run.start?.event }, [event, atMs, number], run.nowMs),
-  );
+/** Remembers a start that finds a run in its way. With the same data it shares that run, and otherwise it is dropped. */
+function rememberJoin(
+  run: Run,
+  event: CloudEvent,
+  caller: string | null,
+  found: Pick<Run, 'start'> & Pick<NewStart, 'number'>,
+): void {
+  const { number = 0 } = found;
+  if (hasSameData(found, event)) return remember(run, event, { run: number });
+  const atMs = caller === null ? run.nowMs : NEVER_HANDLED_MS;
+  remember(run, event, { run: number, atMs, dropped: 'otherData' });
+}
+
+function remember(run: Run, event: CloudEvent, fate: KnownStart): void {
+  const earlier = run.extras.starts ?? firstStartOf(run);
+  run.setExtra('starts', withStart(earlier, event, { atMs: run.nowMs, ...fate, digest: dataDigestOf(event.data) }));
+}
+
+function firstStartOf({ start, nowMs }: Run): KnownStarts {
+  if (start === undefined) return [];
+  return withStart([], start.event, { atMs: nowMs, run: 0, digest: dataDigestOf(start.event.data) });
 }

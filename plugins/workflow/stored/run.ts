@@ -4,7 +4,8 @@
  *     state             `RunHead`: the status, and what else is small
  *     start, result     entries: the starting event, and what `run` has returned
  *     shown             an entry: what `run` has passed to `show`
- *     starts, next      entries, with `restart`: the starts that the key remembers, and the one that waits for the run's end
+ *     starts, next      entries: the starts that the key remembers, and the one that waits for the run's end
+ *     id/<number>       entries: the last other events that the key has had
  *     outcome/<number>  entries: how recently replaced runs have ended
  *     step/<number>     an entry for each step, sleep, wait, emit and call
  *     early/<number>    an entry for each event that no wait has taken
@@ -29,6 +30,7 @@ import {
   type WorkflowRun,
 } from '../../runs/run-state.ts';
 import { type SchemaOutput, sizeOf } from '../../runs/values.ts';
+import { KNOWN_EVENT_PREFIX, type KnownEvent, KnownEvents } from './known-events.ts';
 import { type Phase, phaseOf, type Row, type Rules, rowOf, rulesOf } from './phases.ts';
 
 export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
@@ -241,6 +243,7 @@ export class Run {
   readonly extras: Readonly<Extras> = {};
   /** By number, the oldest first. */
   readonly early = new Map<number, StoredEvent>();
+  readonly knownEvents = new KnownEvents();
   /** The time of the current turn. */
   nowMs = 0;
   /** The prefix of all tokens that this object creates. */
@@ -269,6 +272,7 @@ export class Run {
       if (name === 'start') this.start = value as StoredStart;
       else if (name === 'result') this.result = value as Run['result'];
       else if (['shown', 'next', 'starts'].includes(name)) Object.assign(this.extras, { [name]: value });
+      else if (name.startsWith(KNOWN_EVENT_PREFIX)) this.knownEvents.load(name, value as KnownEvent);
       else if (isLeftover(head, name)) this.#leftovers.push(name);
       else if (name.startsWith('step/')) this.#index(value as StoredStep);
       else if (name.startsWith('early/')) this.early.set((value as StoredEvent).number, value as StoredEvent);

@@ -13,3 +13,16 @@ export function seededChance(seed: number): () => number {
     return state / 2 ** 32;
   };
 }
+
+const sequences = new WeakMap<object, Map<number, () => number>>();
+
+/**
+ * Continues the numbers that this seed has given on these znodes. A topology that restarted with the same numbers would use its ids
+ * again: it would take stored state for its own writes, and new events for repeats.
+ */
+export function continuedChance(znodes: object, seed: number): () => number {
+  const bySeed = sequences.get(znodes) ?? new Map<number, () => number>();
+  const chance = bySeed.get(seed) ?? seededChance(seed);
+  sequences.set(znodes, bySeed.set(seed, chance));
+  return chance;
+}

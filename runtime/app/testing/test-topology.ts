@@ -45,6 +45,7 @@ import { CoordinatedOperations } from '../coordination/coordinated-operations.ts
 import { Coordinator } from '../coordination/coordinator.ts';
 import { ZnodeHost } from '../coordination/znode-host.ts';
 import { readHandler, withHandlers } from '../define-app/app-config.ts';
+import { jsonWarnings, storesJson } from '../json-warnings.ts';
 import { LocalCalls } from '../operations/local-calls.ts';
 import type { OperationHost } from '../operations/operation.ts';
 import {
@@ -62,7 +63,7 @@ import { mapTree } from './map-tree.ts';
 import { MapZnodes } from './map-znodes.ts';
 import { MemoryEventLog } from './memory-event-log.ts';
 import { RunningCalls } from './running-calls.ts';
-import { seededChance } from './seeded-chance.ts';
+import { continuedChance } from './seeded-chance.ts';
 import { withStandIns } from './stand-ins.ts';
 import { type SeenEvent, TopologyRecord } from './topology-record.ts';
 import { VirtualClock } from './virtual-clock.ts';
@@ -126,8 +127,8 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   const record = new TopologyRecord(options.eventsMax);
   const faults = new InjectedFaults();
   const startMs = clock.elapsedMs();
-  const random = seededChance(seed);
   const znodes = options.znodes instanceof MapZnodes ? options.znodes : new MapZnodes();
+  const random = continuedChance(znodes, seed);
   const config = await readConfig(options, directory ?? process.cwd(), record.log);
   historyOf(znodes).now = () => Math.floor(clock.now());
   for (const [path, text] of Object.entries(config.config.znodes)) {
@@ -149,6 +150,10 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     startTimer: (ms, onTime) => clock.startTimer(ms, onTime),
   };
   let pipelines: Pipelines | null = null;
+  const warnOfJson = jsonWarnings(
+    (_, text) => record.log.warn(text),
+    (topic) => storesJson(pipelines, topic),
+  );
   try {
     pipelines = await startPipelines({
       ...config,
@@ -160,7 +165,10 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       eventLog,
       localTopics: eventLog.localTopics(),
       seams,
-      onPublished: (topic, events) => record.take(topic, events, clock.elapsedMs() - startMs),
+      onPublished: (topic, events) => {
+        warnOfJson(topic, events);
+        record.take(topic, events, clock.elapsedMs() - startMs);
+      },
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
     });
     await clock.advance(0);
@@ -258,6 +266,11 @@ export class TestTopology extends CoordinatedOperations {
   ): Promise<void> {
     await this.#parts.pipelines.publish(topicName(topic), await writeEvents(topic, events));
     await this.#runDueWork();
+  }
+
+  /** @internal For the handle of a job or a workflow, which names its events before it publishes them. */
+  newEventId(): string {
+    return this.#parts.pipelines.newEventId();
   }
 
   /**

@@ -140,6 +140,11 @@ export class Pipelines {
     return this.#running.publish(topic, events);
   }
 
+  /** @internal The id that `publish` would give the next event. */
+  newEventId(): string {
+    return this.#running.services.topics.newId();
+  }
+
   /**
    * Publishes one event, and resolves with the handler's reply once it is committed.
    * @throws RequestError, or the errors of `publish`

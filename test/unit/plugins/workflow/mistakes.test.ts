@@ -2,6 +2,7 @@
 
 import { defineJob, defineWorkflow, type FullContext, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { collect } from '../../../support/collect.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/workflow, mistakes');
@@ -79,5 +80,39 @@ for (const gapMs of [0, 100])
       );
       assert.is(/run "j": .*result for the new data/.test(log()), last === 3);
     });
+
+t('cancel and retry refuse a prefix that is undefined, and take an empty one or none', async () => {
+  const runs = await start(({ waitFor }) => waitFor('never'));
+  await assert.rejects(runs.cancel({ prefix: undefined }), /cancel needs a string as its prefix, found undefined/);
+  await assert.rejects(runs.retry({ prefix: undefined, status: 'held' }), /retry needs a string as its prefix/);
+  assert.equal(
+    (await collect(runs.list({ prefix: undefined }))).map(({ run }) => run.phase),
+    ['suspended'],
+  );
+  assert.is(await runs.cancel({ prefix: '' }), 1);
+  await runs.start(undefined, { key: 'next' });
+  assert.is(await runs.cancel({}), 1);
+});
+
+t('a promise in the data of a start or an event is refused, and nothing is stored', async () => {
+  const runs = await start(({ waitFor }) => waitFor('paid'));
+  const user = Promise.resolve('ada');
+  await assert.rejects(runs.start(user), /start has a promise as data, .*await it/);
+  await assert.rejects(runsOf(topology, job).start({ tags: new Set(), to: [{ user }] }), /promise as data.to.0.user/);
+  await assert.rejects(runs.send('k/é', 'paid', { user }), /send has a promise as data.user/);
+  assert.equal([topology.events('flow').length, topology.events('job').length], [1, 0]);
+});
+
+t('each other kind of value that JSON loses gets one warning for its topic', async () => {
+  const runs = await start(async () => {});
+  const jobs = runsOf(topology, job);
+  for (const _ of [1, 2]) await jobs.start({ items: new Map(), more: new Map(), tags: new Set() });
+  await jobs.start({ items: new Map(), upload: new Blob([]), at: new Date(0) });
+  await runs.start(new Map());
+  const found = [...log().matchAll(/topic (\w+) loses data.* this (\w+)/g)].map(
+    ([, topic, kind]) => `${topic} ${kind}`,
+  );
+  assert.equal(found, ['job Map', 'job Set', 'job Blob', 'flow Map']);
+});
 
 t.run();

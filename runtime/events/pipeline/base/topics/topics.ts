@@ -102,6 +102,10 @@ export class Topics {
     return events.map((event) => this.#complete(event, source, time));
   }
 
+  newId(): string {
+    return this.#ids.next();
+  }
+
   #complete(event: EventInit, source: string, time: string): CloudEvent {
     return completeEvent(event, { id: this.#ids.next(), source, time });
   }
