@@ -78,7 +78,7 @@ import type { ExternalTopics, OpenExternalTopic } from './observers/external-top
 import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
 import { LocalCalls } from './operations/local-calls.ts';
-import { PublishQueue } from './operations/publish-queue.ts';
+import { PublishQueue, type Stored, storedUntil } from './operations/publish-queue.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './operations/table.ts';
 import { OPERATIONS } from './operations/table.ts';
 import type { AllProcesses } from './processes/all-processes.ts';
@@ -158,6 +158,8 @@ export class Runtime extends CoordinatedOperations {
   readonly warn = (text: string): void => this.#log('warn', text);
   /** @internal Present with `backup.acknowledge`. Every call that changes data awaits it before it responds (E146). */
   readonly untilBackedUp: ((timeoutMs?: number) => Promise<void>) | undefined;
+  /** @internal */
+  readonly publishes = new PublishQueue((topic, events) => this.store(topic, events));
   readonly #ensemble: Ensemble | ConnectedEnsemble;
   readonly #deleted: AbortSignal | undefined;
   readonly #connect: Connect;
@@ -190,7 +192,6 @@ export class Runtime extends CoordinatedOperations {
   readonly #observe: RuntimeParts['observe'];
   readonly #logObservers: LogObservers;
   readonly #externalTopics: ExternalTopics;
-  readonly #publishes = new PublishQueue();
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   #coordination: Promise<RuntimeCoordination> | null = null;
   readonly #coordinator = new LazyCoordinator(() => ({
@@ -370,21 +371,23 @@ export class Runtime extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    const stored = this.#publishes.publish(topic, events, (own) => this.#publish(topic, own));
-    if (this.untilBackedUp === undefined) return stored;
-    // The backup has no topics in memory or on Kafka.
-    return stored.then(() => (this.isInEventLog(topicName(topic)) ? this.untilBackedUp?.() : undefined));
+    return this.publishes.publish(topic, events);
   }
 
-  async #publish<Topic extends TopicRef>(
-    topic: Topic,
-    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
-  ): Promise<void> {
+  /** @internal For a publish that has passed a queue. */
+  async store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
     this.#deleted?.throwIfAborted();
     const name = topicName(topic);
     const writing = writeEvents(topic, events);
     const written = writing instanceof Promise ? await writing : writing;
-    if (this.#pipelines?.hasTopic(name) === true) return await this.#pipelines.publish(name, written);
+    if (this.#pipelines?.hasTopic(name) === true) await this.#pipelines.publish(name, written);
+    else await this.#publishWithoutPipeline(name, written);
+    // The backup has no topics in memory or on Kafka.
+    if (this.untilBackedUp === undefined || !this.isInEventLog(name)) return undefined;
+    return storedUntil(this.untilBackedUp());
+  }
+
+  async #publishWithoutPipeline(name: string, written: readonly EventInit[]): Promise<void> {
     const toLog = (): Promise<void> => this.#publishToLog(name, written);
     await (this.#catalog?.publish(name, written, toLog) ?? toLog());
     this.#warnOfJson(name, written);
@@ -416,7 +419,7 @@ export class Runtime extends CoordinatedOperations {
     const written = writing instanceof Promise ? await writing : writing;
     const name = topicName(topic);
     const ask = () => backedUpReply(this.pipelines.request(name, written, options), options, this.untilBackedUp);
-    return await readReply(topic, await this.#publishes.after(ask, name));
+    return await readReply(topic, await this.publishes.after(ask, name));
   }
 
   /**
@@ -685,7 +688,7 @@ export class Runtime extends CoordinatedOperations {
   ): Promise<ResultOf<Name>> {
     this.#deleted?.throwIfAborted();
     const run = () => this.#calls.perform(name, params, this, signal);
-    return await (OPERATIONS[name].followsPublishes === true ? this.#publishes.after(run) : run());
+    return await (OPERATIONS[name].followsPublishes === true ? this.publishes.after(run) : run());
   }
 
   /** @internal */

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { type App, type AppOptions, defineApp } from 'threadkeeper';
+import { type App, type AppOptions, defineApp, joinRuntime } from 'threadkeeper';
 import { defineGenerator, defineHandler, defineZnode } from 'threadkeeper/plugin';
 import { defineJob, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
@@ -15,7 +15,7 @@ import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temp
 const t = suite('scenario/acknowledge', { timeoutMs: 120_000 });
 const ADD = { type: 'add', partitionkey: 'ada' };
 const HOUR_MS = 3_600_000;
-const apps: App[] = [];
+const apps: Pick<App, 'stop'>[] = [];
 let directory: TemporaryDirectory;
 let store: MockBucket;
 let logged = '';
@@ -118,6 +118,43 @@ t('each call that changes data waits for the backup, also from another machine',
     for (const [name, call] of Object.entries(calls)) await heldBack<unknown>(worker, `${name} of ${role}`, call);
   }
 });
+
+for (const role of ['owner', 'guest', 'remote'] as const) {
+  t(
+    `in an outage, the calls of the ${role} app take effect in order, while earlier ones wait for their responses`,
+    async () => {
+      const [port = 0] = await findFreePorts(1);
+      const owner = appOn('worker', { ensemble: { ui: { port, password: 'secret' } } });
+      await owner.start();
+      const dataDir = join(directory.path, 'worker/data');
+      const caller = await {
+        owner: () => owner,
+        guest: () => joinRuntime({ config: { ensemble: { dataDir, replicas: 1, clientPort: null } }, log() {} }),
+        remote: () => appOn('web', { remote: { url: `http://127.0.0.1:${port}`, password: 'secret' } }),
+      }[role]();
+      apps.push(caller);
+      const mails = runsOf(caller, mail);
+      const calls: Promise<unknown>[] = [];
+      let responses = 0;
+      const untilStored = async (...more: Promise<unknown>[]): Promise<void> => {
+        calls.push(...more.map((call) => call.finally(() => responses++)));
+        await eventually(async () => (await waitingCalls(owner)) === calls.length);
+      };
+      fails = isMoment;
+      await untilStored(mails.start(null, { key: 'first', delayMs: HOUR_MS }));
+      await untilStored(mails.start(null, { key: 'second', delayMs: HOUR_MS }), mails.cancel('second'));
+      await untilStored(caller.publish('count', [ADD, ADD]), caller.publish('count', ADD));
+      // These are more than a client has connections for short calls.
+      await untilStored(...Array.from({ length: 70 }, (_, state) => caller.setState('count', `k${state}`, { state })));
+      await untilStored(caller.cancel('count', { key: 'bob' }));
+      await caller.catchUp('count');
+      assert.equal([(await mails.get('second'))?.status, await caller.stateOf('count', 'ada')], ['cancelled', 3]);
+      assert.is(responses, 0);
+      fails = () => false;
+      await Promise.all(calls);
+    },
+  );
+}
 
 t('the backup has each event when its publish resolves, and calls share moments', async () => {
   const app = appOn('worker');

@@ -77,8 +77,12 @@ export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?
 /** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
 export class App extends CoordinatedOperations {
   readonly #definition: Definition;
-  readonly #publishes = new PublishQueue();
+  readonly #publishes = new PublishQueue((topic, events) => this.#with((runtime) => runtime.store(topic, events)));
   #host: Promise<AppHost> | null = null;
+  /** What `#host` has resolved with. */
+  #foundHost: AppHost | null = null;
+  /** How many calls wait for the runtime. Later calls must not overtake them. */
+  #waitingCalls = 0;
   #testFolder: string | undefined;
 
   /** @internal Use `defineApp`. */
@@ -138,7 +142,7 @@ export class App extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    return this.#publishes.publish(topic, events, (own) => this.#with((runtime) => runtime.publish(topic, own)));
+    return this.#publishes.publish(topic, events);
   }
 
   request<Topic extends TopicRef>(
@@ -224,23 +228,39 @@ export class App extends CoordinatedOperations {
     });
   }
 
-  /** All calls wait for the same promises, so they keep their order. */
-  async #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+  #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+    const isCurrent = this.#waitingCalls === 0 && apps().testFolder === this.#testFolder;
+    const runtime = isCurrent ? this.#foundHost?.runningFor?.(this.#definition) : undefined;
+    return runtime === undefined ? this.#afterStart(act) : Promise.resolve(runtime).then(act);
+  }
+
+  /** These calls wait for the same promises, so they keep their order. */
+  async #afterStart<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
     if (isBuilding()) {
       const fix = "render this route at request time (in Next.js: export const dynamic = 'force-dynamic')";
       // With the code CLOSED, a watch gives up. If it kept trying, the build would never end.
       throw Object.assign(new Error(`the app does not run during a build: ${fix}`), { code: 'CLOSED' });
     }
-    return await act(await this.#withHost((host) => host.runtimeFor(this.#definition)));
+    let runtime: RemoteRuntime;
+    this.#waitingCalls += 1;
+    try {
+      runtime = await this.#withHost((host) => host.runtimeFor(this.#definition));
+    } finally {
+      this.#waitingCalls -= 1;
+    }
+    return await act(runtime);
   }
 
   #withHost<Result>(act: (host: AppHost) => Result): Promise<Awaited<Result>> {
+    // Calls that follow a start or a stop must see its effect.
+    this.#foundHost = null;
     return inEmptyContext(async (): Promise<Awaited<Result>> => {
       // After a test, the app keeps its stopped host, so that a late call cannot reach the real data.
       const { testFolder = this.#testFolder } = apps();
       if (testFolder !== this.#testFolder) [this.#host, this.#testFolder] = [null, testFolder];
       this.#host ??= this.#findHost();
-      return await act(await this.#host);
+      this.#foundHost = await this.#host;
+      return await act(this.#foundHost);
     });
   }
 

@@ -51,7 +51,9 @@ export interface AppHost {
   readonly isRunning: boolean;
   /** Starts if necessary. Resolves once this definition or a later one applies. */
   runtimeFor(definition: Definition): Promise<RemoteRuntime>;
-  /** The same, also after a stop. */
+  /** What `runtimeFor` would resolve with, if it has nothing to wait for. */
+  runningFor?(definition: Definition): RemoteRuntime | undefined;
+  /** Like `runtimeFor`, also after a stop. */
   start(definition: Definition, options?: AppStartOptions): Promise<unknown>;
   /** Does nothing for a definition that was refused. */
   stop(definition?: Definition): Promise<boolean>;

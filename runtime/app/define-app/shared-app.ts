@@ -104,6 +104,8 @@ class SharedApp implements AppHost {
   /** The newest definition whose handlers should run. */
   #latest: Definition;
   #membership: Promise<Membership> | null = null;
+  /** The membership's runtime, by the definitions whose calls have nothing more to wait for. */
+  #running = new WeakMap<Definition, RemoteRuntime>();
   /** Aborted once a start has asked for a standby. */
   #standby = new AbortController();
   #abandon = new AbortController();
@@ -141,11 +143,18 @@ class SharedApp implements AppHost {
         this.#latest = definition;
       this.#membership = this.#join(this.#latest);
     }
+    const running = this.#running;
     const membership = await this.#membership;
     // Waits only for this definition's update: the caller may be an old handler that a later update waits for.
     if (!membership.updates.has(definition)) membership.updates.set(definition, this.#update(membership, definition));
     await membership.updates.get(definition);
+    running.set(definition, membership.joined);
     return membership.joined;
+  }
+
+  runningFor(definition: Definition): RemoteRuntime | undefined {
+    // A shutdown has to see each call.
+    return this.isRunning && this.#shutdown === null ? this.#running.get(definition) : undefined;
   }
 
   async start(definition: Definition, { standby }: AppStartOptions = {}): Promise<RemoteRuntime> {
@@ -186,6 +195,7 @@ class SharedApp implements AppHost {
   #leave(): void {
     this.#standby = new AbortController();
     this.#membership = null;
+    this.#running = new WeakMap();
     if (this.#shutdown !== null) return;
     this.#offSignals?.();
     this.#offSignals = null;
@@ -280,6 +290,7 @@ class SharedApp implements AppHost {
     const { joined, succession, updates } = membership;
     const fail = (error: unknown): never => {
       updates.delete(definition);
+      this.#running.delete(definition);
       succession.log('error', `cannot take the new handlers: ${messageOf(error)}`);
       throw error;
     };

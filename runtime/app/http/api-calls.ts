@@ -15,8 +15,11 @@ import { RequestError } from '../../../core/events/results/reply.ts';
 import { ConfigError, isError, isOutcome, messageOf } from '../../../core/kit/errors.ts';
 import type { AdminRequests, RequestDescription } from '../../ensemble/admin/admin-requests.ts';
 import { readVersion } from '../../ensemble/admin/server-version.ts';
-import { CALLER_HEADER, THIS_PROCESS } from '../remote/messages.ts';
+import { CALLER_HEADER, STORED_HEADER, THIS_PROCESS } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
+
+/** Otherwise nginx holds the parts of a response back until its buffer is full. */
+const UNBUFFERED = { 'cache-control': 'no-store', 'x-accel-buffering': 'no' };
 
 interface ApiRules {
   readonly readOnly: boolean;
@@ -42,25 +45,34 @@ export interface ApiCall {
   readonly wantsEvents: boolean;
   /** A stream waits for the client to read. */
   readonly onFull: () => void;
+  /** The response has begun, and waits for the backup. */
+  readonly onWaiting: () => void;
   readonly signal: AbortSignal;
 }
 
 /** Answers a call. Rejects only if nothing has been sent. */
 export async function answerCall(
   response: ServerResponse,
-  { name, params, wantsEvents, onFull, signal }: ApiCall,
+  { name, params, wantsEvents, onFull, onWaiting, signal }: ApiCall,
   { requests, host }: { readonly requests: AdminRequests<Runtime>; readonly host: Runtime },
 ): Promise<void> {
   const isOwnCall = response.req.headers[CALLER_HEADER] === THIS_PROCESS;
-  const answer = requests.answer(name, params, { host, signal, isOwnCall });
+  const onStored = (): void => {
+    // Only a client that has asked for it gets an early head. Another one may take the status alone as its acknowledgement.
+    if (response.req.headers[STORED_HEADER] === undefined) return;
+    // JSON may begin with a space, and some proxies pass a head on only with a part of the body.
+    response.writeHead(200, { 'content-type': 'application/json', [STORED_HEADER]: 'yes', ...UNBUFFERED }).write(' ');
+    onWaiting();
+  };
+  const answer = requests.answer(name, params, { host, signal, isOwnCall, onStored });
   if (answer.type === 'value') {
     const value = (await answer.value) ?? null;
-    response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(value));
+    if (!response.headersSent) response.writeHead(200, { 'content-type': 'application/json' });
+    response.end(JSON.stringify(value));
     return;
   }
   const type = wantsEvents ? 'text/event-stream' : 'application/x-ndjson';
-  // nginx would hold the pieces back until its buffer is full.
-  response.writeHead(200, { 'content-type': type, 'cache-control': 'no-store', 'x-accel-buffering': 'no' });
+  response.writeHead(200, { 'content-type': type, ...UNBUFFERED });
   response.flushHeaders();
   const write = async (event: string, value: unknown): Promise<void> => {
     const text = JSON.stringify(value);

@@ -23,7 +23,7 @@ import { type Admission, admit, type PageHead, type Refusal } from './admission.
 import { answerCall, apiRefusal, describeProblem, openApi, statusOf } from './api-calls.ts';
 import { withoutPrefix } from './proxy-prefix.ts';
 
-/** Requests that wait for a handler get this many more connections, so that they hold up no other call. */
+/** Requests that wait for a handler or for the backup get this many more connections, so that they hold up no other call. */
 export const WAITING_MAX = 8192;
 /** How long `close` waits for the calls that have begun. */
 export const LAST_CALLS_MS = 2000;
@@ -47,7 +47,7 @@ interface ApiOptions {
   readonly loadRequests: () => Promise<AdminRequests<Runtime>>;
   /** Responds to paths outside the API. */
   readonly sendFile: (request: http.IncomingMessage, response: http.ServerResponse, path: string) => void;
-  /** Called with the number of requests that wait for a handler. */
+  /** Called with the number of requests that wait for a handler or for the backup. */
   readonly onWaiting?: (count: number) => void;
   readonly log: Log;
 }
@@ -63,7 +63,8 @@ export class ApiServer {
   readonly #unread = new UnreadResponses((text) => this.#options.log('warn', `page: ${text}`));
   /** The responses that are not sent in full. */
   readonly #open = new Set<http.ServerResponse>();
-  #waiting = 0;
+  /** Those that wait for a handler or for the backup. */
+  readonly #waiting = new Set<http.ServerResponse>();
   #isClosing = false;
 
   constructor(options: ApiOptions) {
@@ -92,7 +93,7 @@ export class ApiServer {
     const isCall = ({ headersSent, writableEnded, req }: http.ServerResponse): boolean =>
       !headersSent || writableEnded || req.url === `${API}runtime.requests`;
     const endMs = monotonicMs() + LAST_CALLS_MS;
-    while ([...this.#open].some(isCall) && monotonicMs() < endMs) await pause(1);
+    while ((this.#waiting.size > 0 || [...this.#open].some(isCall)) && monotonicMs() < endMs) await pause(1);
     server.closeAllConnections();
     await closed;
   }
@@ -111,7 +112,7 @@ export class ApiServer {
     if (path === '/api') return sendJson(response, 200, openApi(requests.describe()));
     const name = path.slice(API.length);
     const { readOnly, password } = this.#options.ui;
-    const { isTrusted, onWaiting } = this.#options;
+    const { isTrusted } = this.#options;
     const access = requests.accessOf(name);
     const why = apiRefusal({ name, access }, method, { readOnly, hasPassword: isTrusted || password !== null });
     if (why !== null) return refuse(response, { status: 403, text: why });
@@ -125,18 +126,26 @@ export class ApiServer {
       });
     const gone = sharedAbort();
     response.once('close', () => gone.abort(GONE));
-    if (name === 'runtime.request' && onWaiting !== undefined && !response.closed) {
-      onWaiting(++this.#waiting);
-      response.once('close', () => onWaiting(--this.#waiting));
-    }
+    const onWaiting = (): void => this.#countAsWaiting(response);
+    if (name === 'runtime.request') onWaiting();
     const wantsEvents = (headers.accept ?? '').includes('text/event-stream');
     const onFull = (): void => this.#unread.countStream(response);
-    const call = { name, params, wantsEvents, onFull, signal: gone.signal };
+    const call = { name, params, wantsEvents, onFull, onWaiting, signal: gone.signal };
     await answerCall(response, call, { requests, host }).catch((error: unknown) => {
       // A query of other names is no error by itself: it may be there for a cache or a proxy.
       const isMisplaced = method === 'GET' && url.search !== '' && !url.searchParams.has('params');
       if (isMisplaced && error instanceof TypeError) error.message += '; send the parameters as JSON in ?params=';
       throw error;
+    });
+  }
+
+  #countAsWaiting(response: http.ServerResponse): void {
+    if (response.closed) return;
+    this.#waiting.add(response);
+    this.#options.onWaiting?.(this.#waiting.size);
+    response.once('close', () => {
+      this.#waiting.delete(response);
+      this.#options.onWaiting?.(this.#waiting.size);
     });
   }
 

@@ -1,9 +1,10 @@
 /**
- * A process's membership in a shared data directory. Calls use the same routes in both roles: a guest's over the owner's socket, and
- * the owner's directly (own-calls.ts). So every method of `RemoteRuntime` works here.
+ * A process's membership in a shared data directory. A guest's calls go over the owner's socket, and the owner's go
+ * straight to its runtime (own-transport.ts). So every method of `RemoteRuntime` works here.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
@@ -14,9 +15,11 @@ import { BehaviorSubject, Observable } from '../../kit/rxjs.ts';
 import type { ConfiguredPipelines } from '../coordination/coordinator.ts';
 import type { EventsOptions } from '../observers/typed-events.ts';
 import { withFormerAddress, withFormerName } from '../operations/former-names.ts';
+import type { Stored } from '../operations/publish-queue.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { LastCalls, Runtime } from '../runtime.ts';
+import { OwnTransport } from './own-transport.ts';
 import { shouldStandBy } from './standby.ts';
 import { hasPipelines, type Succession } from './succession.ts';
 
@@ -92,12 +95,9 @@ export class JoinedRuntime extends RemoteRuntime {
     await this.stop();
   }
 
-  /** Like `RemoteRuntime.publish`. */
-  override publish<Topic extends TopicRef>(
-    topic: Topic,
-    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
-  ): Promise<void> {
-    return super.publish(topic, withFormerAddress(events, this.#succession.pipelines));
+  /** @internal */
+  override store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
+    return super.store(topic, withFormerAddress(events, this.#succession.pipelines));
   }
 
   /** Like `RemoteRuntime.request`, but always sent with `onDuplicate: 'reply'`. */
@@ -222,6 +222,7 @@ export class JoinedRuntime extends RemoteRuntime {
       return (await this.#runtime?.stopAfter(lastCalls)) ?? true;
     } finally {
       [this.#runtime, this.#isSteppingDown] = [null, false];
+      this.transport = this.http;
       this.#role.next('guest');
     }
   }
@@ -252,6 +253,7 @@ export class JoinedRuntime extends RemoteRuntime {
         this.#runtime = opened.runtime;
         if (this.#hasReaders !== null) opened.runtime.windDown(this.#hasReaders);
         await raceAbort(opened.begun, leaving);
+        this.transport = new OwnTransport(opened.runtime, this.http);
         this.#role.next('owner');
         // The app may have got its handlers during this takeover.
         if (opened.runtime.awaitsWorker && hasPipelines(this.#succession.start)) this.#handOver();

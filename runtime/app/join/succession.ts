@@ -38,7 +38,7 @@ import {
   warnOfIgnoredDataDir,
 } from '../start-runtime.ts';
 import { BEFORE_THE_LAST, connectTo, JoinFolder, type Rank, type Ticket } from './join-folder.ts';
-import { OwnCalls } from './own-calls.ts';
+import { OwnRoutes } from './own-routes.ts';
 import { acceptGuests } from './owner-socket.ts';
 import type { ClaimResponse } from './stand-in.ts';
 import {
@@ -429,7 +429,7 @@ export class Succession {
           await runtime.close();
           throw error;
         });
-        const own = new OwnCalls(runtime);
+        const own = new OwnRoutes(runtime);
         runtime.addEntryPoint(own);
         if (!runtime.isStopping) this.link.direct = own;
         this.link.retryNow();

@@ -40,8 +40,14 @@ export interface Operation<Input, Result> {
   readonly followsPublishes?: boolean;
   /** It waits for work, as a request does. It must not use up the connections of other calls, and a test's clock advances for it. */
   readonly isLong?: boolean;
-  /** The result is JSON. The signal is aborted when a remote caller has gone. */
-  run(params: Input, host: OperationHost, signal?: AbortSignal): Result | Promise<Result>;
+  /** Its result is parsed from JSON for each call, so the owner's transport need not copy it again. */
+  readonly returnsCopy?: boolean;
+  /**
+   * The result is JSON.
+   * @param signal  is aborted when a remote caller has gone
+   * @param onStored  is called if only the wait for the backup is left
+   */
+  run(params: Input, host: OperationHost, signal?: AbortSignal, onStored?: () => void): Result | Promise<Result>;
 }
 
 /** An observable that changes nothing. A remote subscription continues with the next process. */
@@ -73,6 +79,10 @@ export function wait<Shape extends Fields, Result>(
   return { ...read(params, run), inStop: 'repeats', isLong: true };
 }
 
+export function returningCopy<Input, Result>(operation: Operation<Input, Result>): Operation<Input, Result> {
+  return { ...operation, returnsCopy: true };
+}
+
 /** With `backup.acknowledge`, it responds once the backup has its change, unless it `storesNothing`. */
 export function change<Shape extends Fields, Result>(
   params: Shape,
@@ -91,20 +101,22 @@ export function feed<Shape extends Fields, Item>(
   return { params, ...rules, run: byAnyName(rules.run) };
 }
 
-type Run<Input, Result> = (params: Input, host: OperationHost, signal?: AbortSignal) => Result;
+type Run<Input, Result> = (params: Input, host: OperationHost, signal?: AbortSignal, onStored?: () => void) => Result;
 
 function thenBackedUp<Input, Result>(run: Run<Input, Result | Promise<Result>>): Run<Input, Promise<Result>> {
-  return async (params, host, signal) => {
+  return async (params, host, signal, onStored) => {
     const result = await run(params, host, signal);
-    await host.untilBackedUp?.();
+    if (host.untilBackedUp === undefined) return result;
+    onStored?.();
+    await host.untilBackedUp();
     return result;
   };
 }
 
 function byAnyName<Input, Result>(run: Run<Input, Result>): Run<Input, Result> {
-  return (params, host, signal) => {
+  return (params, host, signal, onStored) => {
     // `status` also responds before the pipelines have started, which a full disk can delay.
     const isEmpty = Object.keys(params ?? {}).length === 0;
-    return run(isEmpty ? params : withCurrentNames(params, host.pipelines.config.pipelines), host, signal);
+    return run(isEmpty ? params : withCurrentNames(params, host.pipelines.config.pipelines), host, signal, onStored);
   };
 }

@@ -90,7 +90,7 @@ export const eventInit: Field<EventInit> = {
 /** Publishing completes the events and checks the rest. */
 export const events = list(eventInit);
 
-function isEventInit(value: unknown): value is EventInit {
+export function isEventInit(value: unknown): value is EventInit {
   return typeof value === 'object' && value !== null && 'type' in value && typeof value.type === 'string';
 }
 

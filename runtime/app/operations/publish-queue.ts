@@ -1,9 +1,12 @@
 /**
  * Keeps a burst of publishes within the memory budget (E375). A call on its way takes kilobytes, and one that waits here takes little
  * more than its events. Each topic has its own line, so a full topic holds up no other.
+ *
+ * A publish passes one queue in its process: that of the object whose `publish` was called. The objects behind it offer `store`.
  */
 
 import { AsyncResource } from 'node:async_hooks';
+import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { TopicRef } from '../../../core/hooks/topic-definition.ts';
 import { Fifo } from '../../../core/kit/fifo.ts';
 import { HIGH_USE, type WorkAccount } from '../../../core/kit/memory-budget.ts';
@@ -12,11 +15,22 @@ import { memoryUse, threadBudget } from '../../kit/thread-memory.ts';
 
 const BYTES = { call: 8 << 10, event: 1 << 10 } as const;
 
+/** A publish that no later call has to wait for. If it has a `response`, its caller still waits for that, as for the backup (E146). */
+export type Stored = { readonly response: Promise<void> } | undefined;
+
+export function storedUntil(response: Promise<void>): Stored {
+  response.catch(() => {}); // the caller gets the error, but may not await it yet
+  return { response };
+}
+
+type Events = EventInit | readonly EventInit[];
+type Store = (topic: TopicRef, events: Events) => Promise<Stored>;
+
 interface Call {
-  readonly events: unknown;
+  readonly topic: TopicRef;
+  readonly events: Events;
   readonly bytes: number;
-  readonly send: (events: never) => Promise<void>;
-  readonly resolve: (sent: Promise<void>) => void;
+  readonly resolve: (stored: Promise<Stored>) => void;
   /** The caller's, which may have a trace. */
   readonly context: AsyncResource;
 }
@@ -34,14 +48,23 @@ interface Line {
 
 export class PublishQueue {
   readonly #lines = new Map<string, Line>();
+  readonly #store: Store;
 
-  /** Calls `send` now, or once earlier calls have made room. Rejects with the code `TOO_MANY_PUBLISHES` if it cannot even wait. */
-  publish<Events>(ref: TopicRef, events: Events, send: (events: Events) => Promise<void>): Promise<void> {
-    // `send` refuses an invalid topic.
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  publish(topic: TopicRef, events: Events): Promise<void> {
+    return this.store(topic, events).then(responseOf);
+  }
+
+  /** Stores them now, or once earlier calls have made room. Rejects with the code `TOO_MANY_PUBLISHES` if it cannot even wait. */
+  store(ref: TopicRef, events: Events): Promise<Stored> {
+    // An invalid topic is refused later.
     const topic = typeof ref === 'string' ? ref : String(propertiesOf(ref).name);
     const line = this.#lines.get(topic) ?? this.#open(topic);
-    if (line.waiting.size === 0 && line.memory.room > 0) return this.#send(line, events, send);
-    // An app's queue feeds its runtime's, with up to one budget. A call that has waited in the first must not be refused by the second.
+    if (line.waiting.size === 0 && line.memory.room > 0) return this.#send(line, ref, events);
+    // The host may be what fills the memory, so a short line is never refused.
     const isLong = line.waitingBytes > threadBudget.workBytesMax;
     if (line.refusal === null && isLong && memoryUse().share > HIGH_USE) line.refusal = refusalOf(line);
     if (line.refusal !== null) return line.refusal;
@@ -50,12 +73,13 @@ export class PublishQueue {
     const bytes = BYTES.call + bytesOf(events);
     line.waitingBytes += bytes;
     return new Promise((resolve) =>
-      line.waiting.push({ events: copy, bytes, send, resolve, context: new AsyncResource('publish') }),
+      line.waiting.push({ topic: ref, events: copy, bytes, resolve, context: new AsyncResource('publish') }),
     );
   }
 
   /** Keeps another call in order: it is made once the publishes that wait now are on their way. @param topic  default: all */
   after<Result>(call: () => Promise<Result>, topic?: string): Promise<Result> {
+    if (this.#lines.size === 0) return call();
     const lines = [...this.#lines.values()].filter(
       (line) => line.waiting.size > 0 && (topic ?? line.topic) === line.topic,
     );
@@ -79,11 +103,11 @@ export class PublishQueue {
     return line;
   }
 
-  async #send<Events>(line: Line, events: Events, send: (events: Events) => Promise<void>): Promise<void> {
+  async #send(line: Line, topic: TopicRef, events: Events): Promise<Stored> {
     const bytes = BYTES.call + bytesOf(events);
     line.memory.bytes += bytes;
     try {
-      await send(events);
+      return await this.#store(topic, events);
     } finally {
       line.memory.bytes -= bytes;
       this.#continue(line);
@@ -98,12 +122,15 @@ export class PublishQueue {
       if (typeof call === 'function') call();
       else {
         line.waitingBytes -= call.bytes;
-        // The events are a copy of those that `send` was given with.
-        call.resolve(call.context.runInAsyncScope(() => this.#send(line, call.events as never, call.send)));
+        call.resolve(call.context.runInAsyncScope(() => this.#send(line, call.topic, call.events)));
       }
     }
     if (line.memory.bytes === 0) this.#lines.delete(line.topic);
   }
+}
+
+function responseOf(stored: Stored): Promise<void> | undefined {
+  return stored?.response;
 }
 
 function bytesOf(events: unknown): number {
@@ -112,8 +139,8 @@ function bytesOf(events: unknown): number {
   return BYTES.event + (typeof data === 'string' || data instanceof Uint8Array ? 3 * data.length : 0);
 }
 
-function copyOf(event: unknown): unknown {
-  return propertiesOf(event).constructor === Object ? { ...propertiesOf(event) } : event;
+function copyOf<Event>(event: Event): Event {
+  return propertiesOf(event).constructor === Object ? { ...event } : event;
 }
 
 function refusalOf({ topic, waiting }: Line): Promise<never> {

@@ -15,7 +15,7 @@ import { flag, json, list, number, oneOf, optional, text, textLike, znodePath } 
 import type { Offsets } from '../../events/pipeline/operations/keys/catch-up.ts';
 import type { Peeks } from '../../events/pipeline/operations/keys/peeks.ts';
 import { observeLater } from '../../kit/observe-later.ts';
-import { change, type Feed, feed, type Operation, type OperationHost, read, wait } from './operation.ts';
+import { change, type Feed, feed, type Operation, type OperationHost, read, returningCopy, wait } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
 
 const pipeline = text();
@@ -117,11 +117,15 @@ const operations = {
 
   stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),
 
-  peek: read({ pipeline, key, query }, ({ pipeline, key, query }, host) => peeksOf(pipeline, host).once(key, query)),
+  peek: returningCopy(
+    read({ pipeline, key, query }, ({ pipeline, key, query }, host) => peeksOf(pipeline, host).once(key, query)),
+  ),
 
-  peekUntil: wait(
-    { pipeline, key, query, waitMs: number({ min: 0, max: TIMEOUT_MAX_MS }) },
-    ({ pipeline, key, query, waitMs }, host, signal) => peeksOf(pipeline, host).until(key, query, { waitMs, signal }),
+  peekUntil: returningCopy(
+    wait(
+      { pipeline, key, query, waitMs: number({ min: 0, max: TIMEOUT_MAX_MS }) },
+      ({ pipeline, key, query, waitMs }, host, signal) => peeksOf(pipeline, host).until(key, query, { waitMs, signal }),
+    ),
   ),
 
   states: read(

@@ -22,6 +22,7 @@ import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import { OPERATIONS, routeOf } from '../operations/table.ts';
+import type { RequestLimits } from '../operations/transport.ts';
 import {
   CALLER_HEADER,
   errorOf,
@@ -30,6 +31,7 @@ import {
   JOIN_PROTOCOL,
   MOUNTED_PAGE,
   type Outcome,
+  STORED_HEADER,
   type StreamPiece,
   THIS_PROCESS,
 } from './messages.ts';
@@ -83,6 +85,10 @@ interface SendOptions {
   readonly signal?: AbortSignal | undefined;
   /** The body to send after a lost connection. It must take effect only if the first one has not. Default: no repeat. */
   readonly repeat?: (() => string) | undefined;
+  /** Whether an attempt outside this link may have changed something. */
+  readonly isRepeated?: boolean;
+  /** Called if the change is stored, and its response only waits for the backup. */
+  readonly onStored?: (() => void) | undefined;
 }
 
 interface CallOptions extends SendOptions {
@@ -90,17 +96,12 @@ interface CallOptions extends SendOptions {
   readonly isLong?: boolean | undefined;
 }
 
-interface SendRequestOptions extends SendOptions {
-  readonly timeoutMs: number;
-  /** The request is sent once this has resolved. */
-  readonly after: Promise<unknown>;
-}
-
 /** A call, and how far it has come. */
 interface Call {
   readonly name: string;
   body: string;
   readonly repeat: SendOptions['repeat'];
+  readonly onStored: SendOptions['onStored'];
   /** Whether the process may have its current attempt. */
   isSent: boolean;
   /** Whether an earlier attempt may have changed something. */
@@ -123,7 +124,7 @@ export interface StreamSubscription<Piece> {
 /** The API of a runtime in this thread. Bodies, responses and lines are JSON. */
 export interface DirectCalls {
   readonly isOpen: boolean;
-  call(name: string, body: string, signal: AbortSignal): Promise<string>;
+  call(name: string, body: string, signal: AbortSignal, onStored?: () => void): Promise<string>;
   /** Resolves when the stream ends. */
   read(name: string, body: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void>;
 }
@@ -139,6 +140,8 @@ interface PageRequest {
 export class HttpLink {
   /** Replaces HTTP while it is open, which is while this process is the owner. */
   direct: DirectCalls | null = null;
+  /** How many calls wait for a response. The owner's transport counts its calls here too. */
+  pending = 0;
   readonly #options: LinkOptions;
   readonly #http: typeof http | typeof https;
   readonly #agents: Readonly<Record<keyof typeof SOCKETS | 'streams', http.Agent>>;
@@ -150,7 +153,8 @@ export class HttpLink {
   readonly #origin: string;
   /** Ends the pauses between attempts. */
   #retrying = sharedAbort();
-  #pending = 0;
+  /** How many responses of the small pool wait for the backup. */
+  #awaitingBackup = 0;
   /** Only for guests: a proxy could hold a reply back until the slowest of its batch has come. */
   readonly #batches = new RequestBatches((body, onPiece, signal) =>
     this.#read('runtime.requests', body, { onPiece, signal }, { agent: this.#agents.requests }),
@@ -175,11 +179,6 @@ export class HttpLink {
     return this.#options.owner?.dataDir ?? null;
   }
 
-  /** How many calls wait for a response. */
-  get pending(): number {
-    return this.#pending;
-  }
-
   /** Makes the calls and streams that wait for the process try again at once. */
   retryNow(): void {
     this.#retrying.abort();
@@ -195,8 +194,9 @@ export class HttpLink {
    * @param body  JSON
    * @throws RuntimeConnectionError; TypeError if the process rejects the parameters
    */
-  async call<Answer>(name: string, body: string, { signal, repeat, isLong }: CallOptions = {}): Promise<Answer> {
-    const call = callOf(name, body, repeat);
+  async call<Answer>(name: string, body: string, options: CallOptions = {}): Promise<Answer> {
+    const { signal, isLong } = options;
+    const call = callOf(name, body, options);
     const frozenMs = Math.min(TIMEOUT_MAX_MS, Math.max(FROZEN_MIN_MS, this.connectTimeoutMs));
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
       const watch = setInterval(async () => {
@@ -210,8 +210,9 @@ export class HttpLink {
   }
 
   /** Like `call`, but it ends at its own timeout. @throws RequestError too */
-  async request(body: string, { timeoutMs, signal, after, repeat }: SendRequestOptions): Promise<Outcome> {
-    const call = callOf('runtime.request', body, repeat);
+  async request(body: string, options: SendOptions & RequestLimits): Promise<Outcome> {
+    const { calledMs, timeoutMs, signal, after } = options;
+    const call = callOf('runtime.request', body, options);
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
       const timeOut = (): void => {
         const isSent = call.isSent || call.isRepeated;
@@ -219,9 +220,10 @@ export class HttpLink {
         const message = `the process at ${this.#origin} did not reply within ${timeoutMs} ms; ${fate}`;
         abort((isSent ? null : call.away) ?? new RequestError('timeout', message));
       };
-      const timer = setTimeout(timeOut, Math.min(TIMEOUT_MAX_MS, timeoutMs + TIMEOUT_GRACE_MS));
+      const leftMs = Math.max(0, Math.ceil(calledMs + timeoutMs - monotonicMs()));
+      const timer = setTimeout(timeOut, Math.min(TIMEOUT_MAX_MS, leftMs + TIMEOUT_GRACE_MS));
       try {
-        await raceAbort(after, until);
+        if (after !== null) await raceAbort(after, until);
         const outcome = await this.#send<Outcome>(call, this.#agents.requests, until);
         if (call.isRepeated && 'failure' in outcome) this.#checkRepeated(errorOf(outcome.failure));
         return outcome;
@@ -306,7 +308,7 @@ export class HttpLink {
   }
 
   async #send<Answer>(call: Call, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
-    this.#pending += 1;
+    this.pending += 1;
     try {
       return await this.#untilAccepted(call, agent, signal);
     } catch (error) {
@@ -314,7 +316,7 @@ export class HttpLink {
         call.isRepeated && !READS.has(call.name) && error instanceof RuntimeConnectionError && error.applied === 'no';
       throw isUnsure ? this.#lost(error) : error;
     } finally {
-      this.#pending -= 1;
+      this.pending -= 1;
     }
   }
 
@@ -344,13 +346,34 @@ export class HttpLink {
     const direct = this.direct?.isOpen === true ? this.direct : null;
     if (direct !== null || (this.isJoined && call.name === 'runtime.request')) {
       call.isSent = true;
-      const sent = direct?.call(call.name, call.body, signal).then(JSON.parse) ?? this.#batches.send(call.body, signal);
+      const sent =
+        direct?.call(call.name, call.body, signal, call.onStored).then(JSON.parse) ??
+        this.#batches.send(call.body, signal);
       return await sent.catch((error: unknown) => {
         throw error === this.#closing.signal.reason ? this.#lost(error) : error;
       });
     }
     const response = await this.#post(call, { agent, signal });
+    if (response.headers[STORED_HEADER] !== undefined) {
+      call.onStored?.();
+      if (agent === this.#agents.calls) this.#keepPoolFree(response);
+    }
     return JSON.parse(await text(response).catch((error: unknown) => this.#lost(error)));
+  }
+
+  /**
+   * Responses that wait for the backup may fill half of the small pool. Further ones take their connections out of it, so that later
+   * calls don't wait for them, until there are as many as the large pool allows.
+   */
+  #keepPoolFree(response: http.IncomingMessage): void {
+    const { socket } = response;
+    const leavesPool = this.#awaitingBackup >= SOCKETS.calls / 2 && this.#awaitingBackup < SOCKETS.requests;
+    this.#awaitingBackup += 1;
+    if (leavesPool) socket.emit('agentRemove');
+    response.once('close', () => {
+      this.#awaitingBackup -= 1;
+      if (leavesPool) socket.destroy();
+    });
   }
 
   /** Ends early when the signal is aborted. */
@@ -448,6 +471,7 @@ export class HttpLink {
         'content-type': 'application/json',
         'content-length': Buffer.byteLength(call.body),
         ...(owner === undefined ? {} : { [JOIN_HEADER]: JOIN_PROTOCOL, [CALLER_HEADER]: THIS_PROCESS }),
+        [STORED_HEADER]: 'tell',
         ...(expects ? { expect: '100-continue' } : {}),
       },
     });
@@ -504,6 +528,6 @@ function onceConnected(request: http.ClientRequest, { protocol }: URL, act: () =
   });
 }
 
-function callOf(name: string, body: string, repeat?: Call['repeat']): Call {
-  return { name, body, repeat, isSent: false, isRepeated: false, away: null };
+function callOf(name: string, body: string, { repeat, onStored, isRepeated = false }: SendOptions = {}): Call {
+  return { name, body, repeat, onStored, isSent: false, isRepeated, away: null };
 }

@@ -26,6 +26,11 @@ export const JOIN_PROTOCOL = '1';
 export const CALLER_HEADER = 'threadkeeper-caller';
 /** Its value for a request that `app.page` passes on. */
 export const MOUNTED_PAGE = 'page';
+/**
+ * A response with this header has begun early: the change is stored, and the body follows once the backup has it. A request allows
+ * that with the same header, which older processes ignore.
+ */
+export const STORED_HEADER = 'threadkeeper-stored';
 export const THIS_PROCESS = `${process.pid}-${performance.timeOrigin}`;
 
 /** An error's name, message and other fields. */

@@ -4,7 +4,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
 import { recordJsonOf, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
 import {
   checkTimeout,
@@ -23,6 +23,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
+import { merged } from '../../../core/kit/merged.ts';
 import type { ObservableClient } from '../../client/observable-client.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { systemClock } from '../../events/shared/seams.ts';
@@ -37,13 +38,14 @@ import {
   checkConsumerOptions,
 } from '../../events/topics/consume/consumer-options.ts';
 import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
+import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { CoordinatedOperations, LazyCoordinator } from '../coordination/coordinated-operations.ts';
 import type { ConfiguredPipelines, Coordinator } from '../coordination/coordinator.ts';
 import { jsonWarnings } from '../json-warnings.ts';
 import { type EventsOptions, typedEvents } from '../observers/typed-events.ts';
-import { PublishQueue } from '../operations/publish-queue.ts';
+import { PublishQueue, type Stored } from '../operations/publish-queue.ts';
 import {
   FEEDS,
   type FeedName,
@@ -54,11 +56,13 @@ import {
   type ResultOf,
   routeOf,
 } from '../operations/table.ts';
+import type { Transport } from '../operations/transport.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import { HttpLink, type StreamSubscription } from './http-link.ts';
-import { type EventsPiece, type FeedPiece, type Outcome, valueIn } from './messages.ts';
+import { HttpTransport } from './http-transport.ts';
+import type { EventsPiece, FeedPiece } from './messages.ts';
+import { PublishBatches } from './publish-batches.ts';
 import { RemoteMember } from './remote-member.ts';
-import { RemotePublisher } from './remote-publisher.ts';
 
 /** The options of `connectRuntime`. */
 export interface ConnectRuntimeOptions {
@@ -119,14 +123,19 @@ export class RemoteRuntime extends CoordinatedOperations {
     pipelines: () => this.configuredPipelines,
     seams: this.seams,
   }));
+  /** @internal */
+  protected readonly http: HttpTransport;
+  /** @internal A joined process replaces it while it is the owner. */
+  protected transport: Transport;
   readonly #link: HttpLink;
-  readonly #publisher: RemotePublisher;
+  readonly #batches = new PublishBatches(() => this.transport);
   readonly #warn: (text: string) => void;
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
-  /** Subscriptions that the process does not know yet. */
-  readonly #subscribing = new Set<Promise<void>>();
-  readonly #publishes = new PublishQueue();
-  readonly #publishing = new Set<Promise<unknown>>();
+  /** Resolves once the process knows all subscriptions, so that a subscriber sees what its program publishes next. Null if it does. */
+  #subscribed: Promise<void> | null = null;
+  readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events));
+  /** The publishes that have left their queue, and have no response yet. */
+  readonly #publishing = new Set<Promise<Stored>>();
   readonly #members = new Set<RemoteMember>();
   readonly #ids = new RequestIds(randomUUID);
 
@@ -134,7 +143,8 @@ export class RemoteRuntime extends CoordinatedOperations {
   constructor(link: HttpLink, log: Log) {
     super();
     this.#link = link;
-    this.#publisher = new RemotePublisher(link);
+    this.http = new HttpTransport(link);
+    this.transport = this.http;
     this.hostLog = log;
     this.#warn = (text) => log('warn', text);
     this.#warnOfJson = jsonWarnings(log, () => true);
@@ -148,18 +158,25 @@ export class RemoteRuntime extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    return this.#publishes.publish(topic, events, (own) => this.#publish(topic, own));
+    return this.#publishes.publish(topic, events);
   }
 
-  #publish<Topic extends TopicRef>(
-    topic: Topic,
-    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
-  ): Promise<void> {
-    return this.#send(async () => {
-      const [written] = await Promise.all([writeEvents(topic, events), this.#subscribed()]);
-      this.#warnOfJson(topicName(topic), written);
-      await this.#publisher.publish(topicName(topic), written);
-    });
+  /** @internal For a publish that has passed a queue. */
+  store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
+    const storing = this.#store(topic, events);
+    const forget = (): void => void this.#publishing.delete(storing);
+    this.#publishing.add(storing);
+    storing.then((stored) => (stored === undefined ? forget() : stored.response.then(forget, forget)), forget);
+    return storing;
+  }
+
+  async #store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
+    const writing = writeEvents(topic, events);
+    const written = writing instanceof Promise ? await writing : writing;
+    await this.#subscribed;
+    const name = topicName(topic);
+    this.#warnOfJson(name, written);
+    return await this.#batches.publish(name, this.#link.isJoined ? identified(written) : written);
   }
 
   /**
@@ -173,16 +190,14 @@ export class RemoteRuntime extends CoordinatedOperations {
   ): Promise<ReplyOf<Topic>> {
     const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
     checkTimeout(timeoutMs);
-    const after = this.#subscribed();
+    const limits = { calledMs: monotonicMs(), timeoutMs, signal, after: this.#subscribed };
     const written = await writeEvent(topic, event);
     // Such a request is repeated for the next process, which must not handle it again.
     const repeats = this.#link.isJoined || options.onDuplicate === 'reply';
-    const once = repeats ? { onDuplicate: 'reply', event: { ...written, id: written?.id ?? this.#newId() } } : {};
-    const record = recordJsonOf(written);
-    const body = JSON.stringify({ ...options, topic: topicName(topic), event: written, record, ...once });
-    const repeat = repeats ? () => body : undefined;
-    const outcome = await this.#link.request(body, { timeoutMs, signal, after, repeat });
-    return await readReply(topic, valueIn(outcome));
+    const once =
+      repeats && ({ onDuplicate: 'reply', event: { ...written, id: written?.id ?? this.#newId() } } as const);
+    const params = { ...options, topic: topicName(topic), event: written, record: recordJsonOf(written), ...once };
+    return await readReply(topic, await this.transport.request(params, limits));
   }
 
   /**
@@ -281,23 +296,22 @@ export class RemoteRuntime extends CoordinatedOperations {
     // cause.
     void this.consumers.finish('work');
     const interrupting = this.coordination.interrupt();
-    await this.#publishes.after(() => Promise.allSettled([...this.#publishing, this.closeConsumers()]));
+    const responses = () => Array.from(this.#publishing, async (storing) => (await storing)?.response);
+    await this.#publishes.after(() => Promise.allSettled([...responses(), this.closeConsumers()]));
     await interrupting;
     await this.coordination.endSessions();
     this.#link.close();
   }
 
   /** @internal */
-  async perform<Name extends OperationName>(
+  perform<Name extends OperationName>(
     name: Name,
     params: ParamsOf<Name>,
     signal?: AbortSignal,
   ): Promise<ResultOf<Name>> {
-    const { followsPublishes, inStop, isLong } = OPERATIONS[name];
-    const body = JSON.stringify(params);
-    if (followsPublishes === true) await this.#publishes.after(() => Promise.allSettled(this.#publishing));
-    const repeat = inStop === 'repeats' ? () => body : undefined;
-    return valueIn(await this.#link.call<Outcome<ResultOf<Name>>>(routeOf(name), body, { repeat, signal, isLong }));
+    if (OPERATIONS[name].followsPublishes !== true) return this.transport.perform(name, params, signal);
+    const stored = this.#publishes.after(() => Promise.allSettled(this.#publishing));
+    return stored.then(() => this.transport.perform(name, params, signal));
   }
 
   /** @internal */
@@ -340,15 +354,15 @@ export class RemoteRuntime extends CoordinatedOperations {
     return this.#link.direct?.isOpen === true ? this.#ids.next() : randomUUID();
   }
 
-  #send<Value>(send: () => Promise<Value>): Promise<Value> {
-    const sending: Promise<Value> = send().finally(() => this.#publishing.delete(sending));
-    this.#publishing.add(sending);
-    return sending;
-  }
-
-  /** As in the process itself, a subscriber sees what its own program publishes next. */
-  #subscribed(): Promise<unknown> {
-    return Promise.all(this.#subscribing);
+  /** Holds publishes and requests back. @returns a function to call once the process knows the new subscription */
+  #addSubscription(): () => void {
+    let begin = (): void => {};
+    const begun = new Promise<void>((resolve) => (begin = resolve));
+    const all = Promise.all([this.#subscribed, begun]).then(() => {
+      if (this.#subscribed === all) this.#subscribed = null;
+    });
+    this.#subscribed = all;
+    return begin;
   }
 
   /** Feeds a subscriber from a stream. @returns a function that stops it */
@@ -358,14 +372,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     following: Omit<StreamSubscription<Piece>, 'signal'>,
   ): () => void {
     const leaving = new AbortController();
-    let begin = (): void => {};
-    const subscribing = new Promise<void>((resolve) => {
-      begin = () => {
-        this.#subscribing.delete(subscribing);
-        resolve();
-      };
-    });
-    this.#subscribing.add(subscribing);
+    const begin = this.#addSubscription();
     const onPiece = (piece: Piece): void => {
       begin();
       following.onPiece(piece);
@@ -383,4 +390,10 @@ export class RemoteRuntime extends CoordinatedOperations {
       .finally(begin);
     return () => leaving.abort();
   }
+}
+
+/** Gives each event its id and time. If the owner dies, the next one can then tell which events of a repeat are stored already. */
+function identified(events: readonly EventInit[]): readonly EventInit[] {
+  const now = new Date(wallMs()).toISOString();
+  return events.map((event) => merged(event, { id: event?.id ?? randomUUID(), time: event?.time ?? now }));
 }

@@ -55,10 +55,10 @@ export const OPERATION_REQUESTS = onceStarted({
 
 function operationRoute({ access, params: shape, inStop, run }: Operation<Params, unknown>): AdminHandler<Runtime> {
   return answered(access, shape, async (params, context) => {
-    const { host, signal } = context;
+    const { host, signal, onStored } = context;
     const topic = host.pipelines.config.pipelines.find(({ name }) => name === params.pipeline)?.topic ?? '';
     if (inStop !== 'runs' && !takesCall(context, topic)) return STOPPING;
-    const outcome = await outcomeOf(() => run(params, host, signal));
+    const outcome = await outcomeOf(() => run(params, host, signal, onStored));
     if (inStop !== 'repeats' || !('failure' in outcome) || takesCall(context, topic)) return outcome;
     // The client repeats a call that ends with this reason.
     return { failure: failureOf(new RequestError('closed', outcome.failure.message)) };

@@ -1,6 +1,6 @@
 /** The requests that carry the events of `connectRuntime`: publishes, requests, observers and consumers. */
 
-import { type CloudEvent, EventFormatError, isRecord } from '../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../../../core/events/envelope/envelope.ts';
 import { recordsJsonOf, withRecordJson, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
@@ -17,7 +17,8 @@ import { followTopic } from '../../events/topics/consume/topic-follow.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { LATE_START } from '../observers/external-topics.ts';
 import { endOf } from '../observers/log-observers.ts';
-import { batchOf, count, eventInit, events, place } from '../operations/param-fields.ts';
+import { batchOf, count, eventInit, isEventInit, place } from '../operations/param-fields.ts';
+import type { Stored } from '../operations/publish-queue.ts';
 import {
   type DeliveriesPiece,
   type EventsPiece,
@@ -27,6 +28,7 @@ import {
   outcomeOf,
   type RepliesPiece,
   STOPPING,
+  valueIn,
 } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 import { onceStarted, takesCall } from './operation-requests.ts';
@@ -42,29 +44,27 @@ const MEMBERS = new Map<string, RelayedMember>();
 const topic = text();
 const member = text();
 
+export const REQUEST_PARAMS = {
+  topic,
+  event: eventInit,
+  record: derived(json()),
+  pipeline: derived(text()),
+  timeoutMs: derived(number({ min: 0 })),
+  onDuplicate: derived(oneOf(['reply'])),
+};
+
 const REQUESTS = {
   'runtime.publish': answered(
     'traffic',
     { topic, calls: batchOf(json()), records: list(json()), firstSentMs: optional(count()) },
     publishCalls,
   ),
-  'runtime.request': answered(
-    'traffic',
-    {
-      topic,
-      event: eventInit,
-      record: derived(json()),
-      pipeline: derived(text()),
-      timeoutMs: derived(number({ min: 0 })),
-      onDuplicate: derived(oneOf(['reply'])),
-    },
-    ({ topic: name, event, record, ...options }, context) => {
-      const { host, signal } = context;
-      if (host.awaitsWorker) return NO_WORKER;
-      if (!takesCall(context, name)) return STOPPING;
-      return outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal }));
-    },
-  ),
+  'runtime.request': answered('traffic', REQUEST_PARAMS, ({ topic: name, event, record, ...options }, context) => {
+    const { host, signal } = context;
+    if (host.awaitsWorker) return NO_WORKER;
+    if (!takesCall(context, name)) return STOPPING;
+    return outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal }));
+  }),
   'runtime.events': streamed(
     'read',
     { topic, topicId: optional(text()), offsets: list(count()) },
@@ -154,15 +154,18 @@ async function publishCalls({ topic: name, calls, records, firstSentMs }: Publis
   const missingOf = firstSentMs === null ? undefined : await missingSince(host, name, firstSentMs);
   if (!takesEvents(context, name)) return STOPPING;
   if (missingOf === null) return null;
-  const publish = async (call: unknown, at: number): Promise<Outcome | null> => {
+  const store = async (call: unknown, at: number): Promise<Outcome<Stored> | null> => {
     // A record may be stored without its event's id, so a repeat could store it twice.
     if (missingOf !== undefined && Array.isArray(records[at])) return null;
-    return await outcomeOf(async () => {
-      const given = withRecordsJson(eventsIn(call), records[at]);
-      await host.publish(name, missingOf?.(given) ?? given);
+    return await outcomeOf(() => {
+      const given = eventsIn(call, records[at]);
+      return host.publishes.store(name, missingOf?.(given) ?? given);
     });
   };
-  return await Promise.all(calls.map(publish));
+  const stored = await Promise.all(calls.map(store));
+  if (host.untilBackedUp === undefined) return stored;
+  context.onStored?.();
+  return await Promise.all(stored.map((outcome) => outcome && outcomeOf(() => valueIn(outcome)?.response)));
 }
 
 /** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */
@@ -173,11 +176,9 @@ function takesEvents({ host: { refusesCalls, pipelines }, isOwnCall }: Context, 
 }
 
 /** Checked for each call, so that one wrong event does not fail the calls that came with it. */
-function eventsIn(call: unknown) {
-  const read = events.read(call, [], []);
-  if (read === undefined || !Array.isArray(call) || read.length !== call.length)
-    throw new EventFormatError(['expected an object with a type']);
-  return read;
+export function eventsIn(call: unknown, records: unknown): readonly EventInit[] {
+  if (!Array.isArray(call) || !call.every(isEventInit)) throw new EventFormatError(['expected an object with a type']);
+  return withRecordsJson(call, records);
 }
 
 async function* eventsOf(

@@ -18,6 +18,8 @@ export interface AdminContext<Host> {
   readonly signal: AbortSignal;
   /** Whether the client is the running process itself. */
   readonly isOwnCall?: boolean;
+  /** Tells the client that its change is stored, and that the response only waits for the backup. The request must not throw after it. */
+  readonly onStored?: (() => void) | undefined;
 }
 
 export type AdminAnswer<Result = unknown> =
@@ -80,7 +82,8 @@ export function streamed<Host, Shape extends Fields, Result>(
 
 const PROBLEMS_MAX = 10;
 
-function readParams<Shape extends Fields>(shape: Shape, params: Params): ValuesOf<Shape> {
+/** @throws TypeError that names the wrong parameters */
+export function readParams<Shape extends Fields>(shape: Shape, params: Params): ValuesOf<Shape> {
   const issues: StandardIssue[] = [];
   const read = object(shape).read(params, [], issues);
   if (read !== undefined && issues.length === 0) return read;

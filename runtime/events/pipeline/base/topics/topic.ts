@@ -163,8 +163,8 @@ export class Topic {
   }
 
   /** Rejects with the signal's reason when aborted; slices accepted before that stay published. */
-  async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
-    await publishInSlices(events, this.batchMax, (slice) => this.#publishSlice(slice, signal));
+  publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+    return publishInSlices(events, this.batchMax, (slice) => this.#publishSlice(slice, signal));
   }
 
   async #publishSlice(slice: readonly CloudEvent[], signal: AbortSignal): Promise<void> {

@@ -232,7 +232,7 @@ export class RunningPipelines {
     const counted = topic.canPrepare ? 1 : 0;
     this.publishing += counted;
     try {
-      const faults = await topic.faultsOf(events);
+      const faults = await (topic.schema && topic.faultsOf(events));
       if (faults !== null) throw new EventFormatError(faultTexts(topic.name, events, faults));
       this.lock.checkNotHeld();
       await topic.publish(events, this.ended.signal);

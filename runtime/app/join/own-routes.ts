@@ -1,6 +1,6 @@
 /**
- * Runs the owner's own calls without HTTP. They use the guests' routes, and still pass through JSON. So a program behaves the same in
- * both roles, also in a stop, and shares no object with the runtime.
+ * Serves the guests' routes to the owner itself, without a socket. The owner uses them for what continues with the next owner:
+ * subscriptions, consumers, sessions, and calls during a stop. Its other calls take own-transport.ts.
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
@@ -18,7 +18,7 @@ import type { Runtime } from '../runtime.ts';
 
 const REQUESTS = new AdminRequests([OPERATION_REQUESTS, REMOTE_REQUESTS, SESSION_REQUESTS]);
 
-export class OwnCalls implements DirectCalls {
+export class OwnRoutes implements DirectCalls {
   isOpen = true;
   readonly #runtime: Runtime;
   readonly #closed = sharedAbort();
@@ -28,13 +28,13 @@ export class OwnCalls implements DirectCalls {
     this.#runtime = runtime;
   }
 
-  async call(name: string, body: string, signal: AbortSignal): Promise<string> {
+  async call(name: string, body: string, signal: AbortSignal, onStored?: () => void): Promise<string> {
     this.#pending += 1;
     try {
       // A caller that polls must not keep the event loop from running.
       await nextTurn();
       return await withAnySignal([signal, this.#closed.signal], async (until) => {
-        const answer = this.#answer(name, body, until);
+        const answer = this.#answer(name, body, until, onStored);
         if (answer.type !== 'value') throw new TypeError(`${name} responds with a stream`);
         return JSON.stringify((await raceAbort(answer.value, until)) ?? null);
       });
@@ -72,10 +72,11 @@ export class OwnCalls implements DirectCalls {
     this.#closed.abort(new RuntimeConnectionError('CONNECTION_LOST', 'the runtime stopped during the call'));
   }
 
-  #answer(name: string, body: string, signal: AbortSignal): AdminAnswer {
+  #answer(name: string, body: string, signal: AbortSignal, onStored?: () => void): AdminAnswer {
     signal.throwIfAborted();
-    return inEmptyContext(() =>
-      REQUESTS.answer(name, parseParams(body), { host: this.#runtime, signal, isOwnCall: true }),
-    );
+    const context = { host: this.#runtime, signal, isOwnCall: true, onStored };
+    const answer = () => REQUESTS.answer(name, parseParams(body), context);
+    // The hooks of a request see its caller's context. Other routes may serve several callers, or outlive theirs.
+    return name === 'runtime.request' ? answer() : inEmptyContext(answer);
   }
 }
