@@ -8,6 +8,7 @@ import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
 import { hashingBench } from './hashing-bench.ts';
+import { jobCostBench } from './job-cost-bench.ts';
 import { jobsBench } from './jobs-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
 import { keysBench } from './keys-bench.ts';
@@ -33,6 +34,7 @@ const BENCHES = {
   profile: profileBench,
   handlers: handlersBench,
   jobs: jobsBench,
+  'job-cost': jobCostBench,
   hashing: hashingBench,
   keys: keysBench,
   commits: commitsBench,

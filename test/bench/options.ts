@@ -46,6 +46,7 @@ export const HELP = `npm run bench -- <name> [options]
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
   jobs        five loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
               --only flowing, paused, single, awaited or waiting, or several, separated by |
+  job-cost    counts for one short job, with their floors: --only json, heap, records, busy, step or code
   hashing     a job that only computes, on 0, 1 and 2 worker threads: jobs per second, and how long the host's requests wait meanwhile
   commits     syncs, messages between threads and time for each request and step, beside OpenWorkflow (installed into --dir on demand)
   entries     a key with 10,000 entries, and labels among 1,000,000 keys (--quick: 300 and 20,000)
@@ -77,7 +78,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       start, keys, commits, jobs: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       start, keys, commits, jobs, job-cost: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well

@@ -54,7 +54,7 @@ export const LOADS = {
     ...INSTANT,
     jobs: 16_000,
     rows: ['100 callers add while the worker runs, per second'],
-    floor: { records: 2, bytes: 1200 },
+    floor: { records: 1.5, bytes: 1200 },
     run: (queue, callers) => callers(100, queue.add),
   },
   paused: {

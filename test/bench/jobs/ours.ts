@@ -9,11 +9,16 @@ import { type JobData, type JobQueue, runJob, type Worker } from './loads.ts';
 
 const POLL_MS = 2;
 
-export async function openOurs(checkout: string, worker: Worker, directory: string): Promise<JobQueue> {
+type Product = typeof import('threadkeeper') & typeof import('threadkeeper/workflow');
+
+export async function importFrom(checkout: string): Promise<Product> {
   const { exports } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
   const load = (name: string) => import(pathToFileURL(join(checkout, exports[name].default)).href);
-  const { defineApp }: typeof import('threadkeeper') = await load('.');
-  const { defineJob, runsOf }: typeof import('threadkeeper/workflow') = await load('./workflow');
+  return { ...(await load('.')), ...(await load('./workflow')) };
+}
+
+export async function openOurs(checkout: string, worker: Worker, directory: string): Promise<JobQueue> {
+  const { defineApp, defineJob, runsOf } = await importFrom(checkout);
   let calls = 0;
   const job = defineJob({
     name: 'mail',
@@ -30,8 +35,8 @@ export async function openOurs(checkout: string, worker: Worker, directory: stri
     pids: [process.pid],
     add: (data) => jobs.start(data),
     addAndAwait: async (data) => await jobs.result((await jobs.start(data)).key),
-    pause: () => app.pause('mail'),
-    resume: () => app.resume('mail'),
+    pause: () => jobs.pause(),
+    resume: () => jobs.resume(),
     async untilDone(count) {
       while (calls < count || (await jobs.counts()).done < count) await pause(POLL_MS);
       if (calls > count) throw new Error(`${count} jobs ran ${calls} times`);

@@ -1,0 +1,154 @@
+/** A process that takes one count of the `job-cost` benchmark, and prints it. Each way of counting would distort the others. */
+
+import type { HeapProfiler } from 'node:inspector';
+import { Session } from 'node:inspector/promises';
+import { Worker } from 'node:worker_threads';
+import type { JobQueue } from './loads.ts';
+import { importFrom, openOurs } from './ours.ts';
+
+const WARM_UP_JOBS = 4000;
+/** Enough to include several saves of the store. */
+const JOBS = 12_000;
+const CALLERS = 100;
+const STEPS = 100;
+
+const [name, checkout = '', directory = ''] = process.argv.slice(2);
+
+/** Begins to count. The function that it returns gives the figures. */
+type Meter = (queue: JobQueue) => Promise<() => Promise<number[]>>;
+
+async function overWarmJobs(meter: Meter): Promise<number[]> {
+  const queue = await openOurs(checkout, { concurrency: 10, waitMs: 0 }, directory);
+  let added = 0;
+  const runUpTo = async (total: number): Promise<void> => {
+    const caller = async (): Promise<void> => {
+      while (added < total) await queue.add({ to: `new-customer-${added}@mail.example.com`, number: added++ });
+    };
+    await Promise.all(Array.from({ length: CALLERS }, caller));
+    await queue.untilDone(total);
+  };
+  await runUpTo(WARM_UP_JOBS);
+  const read = await meter(queue);
+  await runUpTo(WARM_UP_JOBS + JOBS);
+  const figures = await read();
+  await queue.close();
+  return figures;
+}
+
+/** Call it before the product loads, because some modules keep the functions. */
+function observeJson(onText: (text: string) => void): void {
+  JSON.parse = new Proxy(JSON.parse, {
+    apply(parse, self, args) {
+      onText(String(args[0]));
+      return Reflect.apply(parse, self, args);
+    },
+  });
+  JSON.stringify = new Proxy(JSON.stringify, {
+    apply(stringify, self, args) {
+      const text: string | undefined = Reflect.apply(stringify, self, args);
+      onText(text ?? '');
+      return text;
+    },
+  });
+}
+
+function countJson(): Promise<number[]> {
+  let chars = 0;
+  observeJson((text) => {
+    chars += text.length;
+  });
+  return overWarmJobs(async () => {
+    chars = 0;
+    return async () => [chars / 1000 / JOBS];
+  });
+}
+
+function countAllocations(): Promise<number[]> {
+  const session = new Session();
+  const sampling = {
+    samplingInterval: 1 << 15,
+    includeObjectsCollectedByMinorGC: true,
+    includeObjectsCollectedByMajorGC: true,
+  };
+  session.connect();
+  return overWarmJobs(async () => {
+    await session.post('HeapProfiler.startSampling', sampling);
+    return async () => {
+      const { profile } = await session.post('HeapProfiler.stopSampling');
+      return [bytesUnder(profile.head) / 1024 / JOBS];
+    };
+  });
+}
+
+function bytesUnder({ selfSize, children }: HeapProfiler.SamplingHeapProfileNode): number {
+  let bytes = selfSize;
+  for (const child of children) bytes += bytesUnder(child);
+  return bytes;
+}
+
+function countRecords(busyLoops: number): Promise<number[]> {
+  return overWarmJobs(async (queue) => {
+    const records = (): number => queue.stored?.().records ?? Number.NaN;
+    const loops = Array.from({ length: busyLoops }, () => new Worker('for (;;);', { eval: true }));
+    const before = records();
+    return async () => {
+      await Promise.all(loops.map((loop) => loop.terminate()));
+      return [(records() - before) / JOBS];
+    };
+  });
+}
+
+async function countCode(): Promise<number[]> {
+  const session = new Session();
+  session.connect();
+  await session.post('Profiler.enable');
+  await session.post('Profiler.startPreciseCoverage', { callCount: true });
+  return await overWarmJobs(async () => {
+    // Taking the counts resets them.
+    await session.post('Profiler.takePreciseCoverage');
+    return async () => {
+      const { result } = await session.post('Profiler.takePreciseCoverage');
+      const byFile = result
+        .filter(({ url }) => url.includes('/dist/') && !url.includes('/test/') && !url.includes('/node_modules/'))
+        .map(({ functions }) => functions.filter(({ ranges }) => (ranges[0]?.count ?? 0) >= JOBS / 100))
+        .filter((functions) => functions.length > 0);
+      return [byFile.length, byFile.flat().length];
+    };
+  });
+}
+
+async function countStepCopies(): Promise<number[]> {
+  const page = `<page>${'.'.repeat(1000)}`;
+  let copies = 0;
+  observeJson((text) => {
+    copies += text.match(/<page>/g)?.length ?? 0;
+  });
+  const { defineApp, defineWorkflow, runsOf } = await importFrom(checkout);
+  const crawl = defineWorkflow({
+    name: 'crawl',
+    version: 1,
+    async run(_, { step }) {
+      for (let number = 0; number < STEPS; number += 1) await step(`page ${number}`, () => ({ page }));
+    },
+  });
+  const app = defineApp({ handlers: [crawl], config: { ensemble: { dataDir: directory } } });
+  const crawls = runsOf(app, crawl);
+  const { key } = await crawls.start(null);
+  await crawls.result(key);
+  const figures = [copies / STEPS];
+  await app.close();
+  return figures;
+}
+
+const COUNTS = {
+  json: countJson,
+  heap: countAllocations,
+  records: () => countRecords(0),
+  busy: () => countRecords(4),
+  step: countStepCopies,
+  code: countCode,
+};
+
+export type CountName = keyof typeof COUNTS;
+
+console.log(`\n${JSON.stringify(await COUNTS[name as CountName]())}`);
