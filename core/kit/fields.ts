@@ -340,15 +340,16 @@ function readGiven<Shape extends Fields>(
   for (const name of Object.keys(given)) {
     if (issues.length >= issuesMax) return undefined;
     const found = given[name];
-    const at = [...path, name];
+    const at = path.concat(name);
     const inner = Object.hasOwn(shape, name) ? shape[name] : undefined;
     if (inner === undefined) issues.push({ message: unknownKey(name, Object.keys(shape)), path: at });
     const read = found === undefined ? undefined : inner?.read(found, at, issues);
     if (read !== undefined) values[name] = read;
   }
-  for (const [name, { expected, otherwise }] of Object.entries(shape)) {
-    if (given[name] !== undefined || otherwise !== undefined) continue;
-    issues.push({ message: `expected ${expected}, found nothing`, path: [...path, name] });
+  for (const name in shape) {
+    const field = shape[name];
+    if (given[name] !== undefined || field?.otherwise !== undefined) continue;
+    issues.push({ message: `expected ${field?.expected}, found nothing`, path: [...path, name] });
   }
   // Each went through the field of its own name.
   return values as Written<Shape>;

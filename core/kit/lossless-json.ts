@@ -26,8 +26,14 @@ function isPlain(value: unknown, depth: number): boolean {
   if (value === null) return true;
   const prototype = Object.getPrototypeOf(value);
   if (depth === 0 || (prototype !== Object.prototype && prototype !== Array.prototype)) return false;
-  if (Array.isArray(value)) return value.every((part) => isPlain(part, depth - 1));
+  if (Array.isArray(value)) return arePlain(value, depth - 1);
   for (const name in value) if (!isPlain(value[name as keyof object], depth - 1)) return false;
+  return true;
+}
+
+/** A callback for `every` would make each call of `isPlain` allocate. */
+function arePlain(values: readonly unknown[], depth: number): boolean {
+  for (let at = 0; at < values.length; at += 1) if (!isPlain(values[at], depth)) return false;
   return true;
 }
 

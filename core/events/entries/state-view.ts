@@ -138,3 +138,14 @@ function asJson<Value>(value: Value): Value {
     throw new TypeError("a view's show and store must be synchronous");
   return JSON.parse(JSON.stringify(value) ?? 'null');
 }
+
+/** What the view's `bytesOf` says, or 0. The call itself reports a state that it cannot read. */
+export function estimateBytes(view: StateView | undefined, state: unknown): number {
+  if (view?.bytesOf === undefined || state === undefined || state === null) return 0;
+  try {
+    const bytes = Math.ceil(view.bytesOf(state));
+    return Number.isSafeInteger(bytes) ? bytes : 0;
+  } catch {
+    return 0;
+  }
+}

@@ -97,11 +97,12 @@ export class LabelIndex {
   }
 
   #write(key: string, before: Labels, after: Labels): void {
-    for (const [name, value] of Object.entries(before)) {
+    for (const name of Object.keys(before)) {
+      const value = before[name] ?? '';
       if (after[name] !== value) this.#set(key, name, value, -1);
       if (!Object.hasOwn(after, name)) this.#store.set(`A${json(name)}${key}`, null);
     }
-    for (const [name, value] of Object.entries(after)) if (before[name] !== value) this.#set(key, name, value, 1);
+    for (const name of Object.keys(after)) if (before[name] !== after[name]) this.#set(key, name, after[name] ?? '', 1);
   }
 
   #countOf(name: string, value: string): number {

@@ -23,17 +23,19 @@ export type LabelFilter = Readonly<Record<string, string | true>>;
 export function parseLabels(settings: unknown): Labels | undefined {
   if (settings === null) return undefined;
   if (!hasFields(settings)) throw new TypeError('labels: expected an object with a string for each name, or null');
-  const given = Object.entries(settings).filter(([, value]) => value !== undefined && value !== null);
-  if (given.length > LABELS_MAX) throw new RangeError(`labels: a key may have ${LABELS_MAX}, found ${given.length}`);
-  const labels = given.map(([name, value]): [string, string] => {
-    if (name === '' || name.length > NAME_CHARS_MAX)
-      throw new RangeError(`labels: a name has 1 to ${NAME_CHARS_MAX} characters, found ${name.length}`);
-    if (typeof value !== 'string') throw new TypeError(`labels.${name}: expected a string, found ${typeof value}`);
-    if (value.length > VALUE_CHARS_MAX)
-      throw new RangeError(`labels.${name}: a label may have ${VALUE_CHARS_MAX} characters, found ${value.length}`);
-    return [name, value];
-  });
-  return labels.length === 0 ? undefined : Object.fromEntries(labels);
+  const names = Object.keys(settings).filter((name) => settings[name] !== undefined && settings[name] !== null);
+  if (names.length > LABELS_MAX) throw new RangeError(`labels: a key may have ${LABELS_MAX}, found ${names.length}`);
+  if (names.length === 0) return undefined;
+  return Object.fromEntries(names.map((name) => [name, checkLabel(name, settings[name])]));
+}
+
+function checkLabel(name: string, value: unknown): string {
+  if (name === '' || name.length > NAME_CHARS_MAX)
+    throw new RangeError(`labels: a name has 1 to ${NAME_CHARS_MAX} characters, found ${name.length}`);
+  if (typeof value !== 'string') throw new TypeError(`labels.${name}: expected a string, found ${typeof value}`);
+  if (value.length > VALUE_CHARS_MAX)
+    throw new RangeError(`labels.${name}: a label may have ${VALUE_CHARS_MAX} characters, found ${value.length}`);
+  return value;
 }
 
 /** @throws TypeError */

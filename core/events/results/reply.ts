@@ -95,6 +95,8 @@ export interface RepliedResult extends HandlerResult {
   readonly tasks?: readonly TaskChange[];
   readonly replies?: readonly Reply[];
   readonly clearsStream?: true;
+  /** With `tasks`: the view's `bytesOf` for the new state. It saves the main thread from parsing that state. */
+  readonly stateBytes?: number | undefined;
 }
 
 /** A delivery after its handler has returned. */

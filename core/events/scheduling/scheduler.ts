@@ -517,6 +517,22 @@ export class Scheduler {
     return outcome;
   }
 
+  /** Queues an overdue outcome ahead of the unread events. Its key must have none of them, and no earlier timer (E191). */
+  advanceOutcome(outcome: PendingTimer, now: Instant): void {
+    if (this.timers.takeOutcome(outcome) !== null) this.#joinTimer(outcome, now);
+  }
+
+  /** Whether the first event of some key matches, and is ready, running or being committed. Visits every queue. */
+  hasActive(matches: (delivery: Delivery) => boolean): boolean {
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      const { first } = queue;
+      if (first === null || !first.kind.isPublished) continue;
+      if (first.status !== 'queued' && !first.isInProgress) continue;
+      if (matches(first.delivery)) return true;
+    }
+    return false;
+  }
+
   /** The event is committed, or it is another member's now. */
   finish(event: PendingEvent): void {
     const queue = this.#comeBack(event, 'finish');

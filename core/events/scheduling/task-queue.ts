@@ -54,8 +54,8 @@ export class TaskQueue {
     this.fair = perTenant === undefined ? null : new FairTasks(perTenant, options);
   }
 
-  get slots(): { readonly all: number; readonly free: number } {
-    return { all: this.#options.slots, free: this.#options.slots - this.#busy.size };
+  get freeSlots(): number {
+    return this.#options.slots - this.#busy.size;
   }
 
   hasSlot(key: string): boolean {

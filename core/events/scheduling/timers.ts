@@ -356,6 +356,23 @@ export class Timers {
     return timer?.status === 'overdue' ? this.#take(timer, this.#of(timer.partition)) : null;
   }
 
+  /** About how many offsets it waits for. Null if the end of its partition is not known yet. */
+  unreadBefore({ status, partition, dueMs }: PendingTimer): number | null {
+    if (status === 'armed') return null;
+    if (status !== 'overdue') return 0;
+    const { marks, next, clockMs } = this.#of(partition).slowest;
+    if (dueMs <= clockMs) return 0;
+    const last = marks.size === 0 ? undefined : marks.peek(marks.size - 1);
+    return last === undefined ? null : last.end - next;
+  }
+
+  /** Takes an outcome without waiting for its partition's clock. Null if it has left, or an earlier outcome of its key goes first. */
+  takeOutcome(outcome: PendingTimer): PendingTimer | null {
+    const [first] = this.#outcomesByKey.get(outcome.key) ?? [];
+    if (first !== outcome || outcome.status !== 'overdue') return null;
+    return this.#take(outcome, this.#of(outcome.partition));
+  }
+
   /** After the wall clock was set back, the marks lie in the future, and would cover events that are still to come. */
   forgetMarks(): void {
     for (const timers of this.#partitions.values()) {

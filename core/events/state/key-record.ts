@@ -11,7 +11,6 @@
 
 import { isoTime } from '../../kit/iso-time.ts';
 import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
-import { merged } from '../../kit/merged.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
@@ -63,8 +62,8 @@ type TimerTuple = readonly [name: string, atMs: number | readonly [atMs: number,
 
 export function parseKeyRecord(text: string | null): KeyRecord {
   if (text === null) return EMPTY;
-  const [, state, timers = [], dead = [], labels]: [unknown, unknown, TimerTuple[]?, TimerTuple[]?, Labels?] =
-    JSON.parse(text);
+  const parts: [dueMs: unknown, state: unknown, TimerTuple[]?, TimerTuple[]?, Labels?] = JSON.parse(text);
+  const { 1: state, 2: timers = [], 3: dead = [], 4: labels } = parts;
   const record = { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
   if (labels !== undefined) Object.assign(record, { labels });
   if (timers.length === 0) return record;
@@ -80,17 +79,18 @@ export function keyRecordText(record: KeyRecord, onDropped?: OnDropped, max = KE
   if (state === undefined && timers.length + dead.length === 0 && labels === undefined) return null;
   const rows = timers.map((timer) => rowOf(timer, setBy?.get(timer.name)));
   const parts = [timers[0]?.atMs ?? null, state ?? null, rows, dead.map((timer) => rowOf(timer))];
-  const text = losslessJson(
-    labels !== undefined
-      ? [...parts, labels, JSON.stringify(labels).length]
-      : parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2),
-    'state and timers',
-    onDropped,
-  );
+  if (labels === undefined && dead.length === 0) parts.length = timers.length > 0 ? 3 : 2;
+  const text = withLabels(losslessJson(parts, 'state and timers', onDropped), labels);
   if (text.length <= max) return text;
   // The limit is all the handler's. Its timers are then identified by their times.
   if (setBy !== undefined) return keyRecordText({ ...record, setBy: undefined }, onDropped, max);
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
+}
+
+function withLabels(parts: string, labels: Labels | undefined): string {
+  if (labels === undefined) return parts;
+  const text = JSON.stringify(labels);
+  return `${parts.slice(0, -1)},${text},${text.length}]`;
 }
 
 /** When the record's earliest timer is due; null if it has none. */
@@ -131,9 +131,10 @@ export function withChange(
   if (settings === undefined) return { ...record, state: kept };
   if (!isRecord(settings)) throw new TypeError('timers: expected an object with a setting or null for each name');
   let { timers, dead } = record;
-  const setBy = new Map(record.setBy);
+  let setBy: Map<string, Setter> | undefined;
   let call: string | undefined;
-  for (const [name, setting] of Object.entries(settings)) {
+  for (const name of Object.keys(settings)) {
+    const setting = settings[name];
     if (setting === undefined) continue;
     timers = without(timers, name);
     dead = without(dead, name);
@@ -141,15 +142,15 @@ export function withChange(
     const timer = parseTimer(name, setting, nowMs);
     timers = withTimer(timers, timer);
     // Naming a timer's time again changes nothing, and needs no write.
-    if ('at' in setting && record.timers.some((one) => one.name === name && one.atMs === timer.atMs)) continue;
+    if ('at' in setting && includes(record.timers, timer)) continue;
     call ??= cause?.();
     const origin = by === 'setState' && 'origin' in setting ? setting.origin : null;
     const inherited = isRecord(origin) ? importedLineage(origin, lineage?.taskorder) : lineage;
-    if (call !== undefined) setBy.set(name, setterOf(call, inherited));
+    if (call === undefined) continue;
+    setBy ??= new Map(record.setBy);
+    setBy.set(name, setterOf(call, inherited));
   }
-  return setBy.size === 0
-    ? { ...record, state: kept, timers, dead }
-    : merged(record, { state: kept, timers, dead, setBy });
+  return { state: kept, timers, dead, setBy: setBy ?? record.setBy, labels: record.labels };
 }
 
 /** The timer has fired, or was given up. @param how  `dead`: a redrive may set it again */
@@ -164,7 +165,7 @@ export function withoutTimer(record: KeyRecord, timer: KeyTimer, how: 'gone' | '
  * was given up.
  */
 export function withoutDead(record: KeyRecord, timer: KeyTimer, how: 'redriven' | 'discarded'): KeyRecord {
-  if (!record.dead.some(({ name, atMs }) => name === timer.name && atMs === timer.atMs)) return record;
+  if (!includes(record.dead, timer)) return record;
   const timers = how === 'redriven' ? withTimer(record.timers, timer) : record.timers;
   return { ...record, timers, dead: without(record.dead, timer.name) };
 }
@@ -238,11 +239,16 @@ function millisecondsOf(at: unknown): number {
 }
 
 function withTimer(timers: readonly KeyTimer[], timer: KeyTimer): readonly KeyTimer[] {
+  if (timers.length === 0) return [timer];
   return [...timers, timer].sort((a, b) => a.atMs - b.atMs);
 }
 
 function without(timers: readonly KeyTimer[], name: string): readonly KeyTimer[] {
-  return timers.filter((timer) => timer.name !== name);
+  return timers.length === 0 ? timers : timers.filter((timer) => timer.name !== name);
+}
+
+function includes(timers: readonly KeyTimer[], { name, atMs }: KeyTimer): boolean {
+  return timers.some((one) => one.name === name && one.atMs === atMs);
 }
 
 function timerOf([name, at, data]: TimerTuple): KeyTimer {

@@ -1,5 +1,6 @@
 /** Tasks in the calls of a key: the outcome that `onTask` gets, and the tasks that a result starts. */
 
+import { estimateBytes, type StateView } from '../../../../../core/events/entries/state-view.ts';
 import { RefusedError } from '../../../../../core/events/results/failure.ts';
 import type { CheckedResult } from '../../../../../core/events/results/handler-result.ts';
 import { STAYS_OPEN } from '../../../../../core/events/results/reply.ts';
@@ -44,17 +45,18 @@ interface Starter {
   readonly pipeline?: string;
   readonly handler: TaskHandler;
   readonly clock: Clock;
+  readonly declares?: { readonly view?: StateView | undefined };
 }
 
 /** Adds the `tasks` and `stream` of what a handler has returned. @throws RefusedError if they are invalid */
 export function withTasks(
   given: CheckedResult,
   returned: unknown,
-  { pipeline, handler, clock }: Starter,
+  { pipeline, handler, clock, declares }: Starter,
   call: { readonly key: string; readonly cause: () => string; readonly lineage: Lineage | undefined },
   from: 'handler' | 'setState' = 'handler',
 ): CheckedResult {
-  const { tasks: settings, stream, priority: named } = propertiesOf(returned);
+  const { tasks: settings, state, stream, priority: named } = propertiesOf(returned);
   const checked = stream === null ? { ...given, result: { ...given.result, clearsStream: true as const } } : given;
   if (settings === undefined) return checked;
   const [cause, lineage] = [call.cause(), call.lineage ?? {}];
@@ -74,7 +76,9 @@ export function withTasks(
   const tasks = changes.map((change) => (change.task === null && priority !== null ? { ...change, priority } : change));
   if (handler.runTask === undefined && tasks.some(({ task }) => task !== null && !task.unsent && !task.request))
     throw new RefusedError('the handler starts a task, but has no runTask');
-  return tasks.length === 0
-    ? checked
-    : { ...checked, result: merged(checked.result, events.length > 0 ? { tasks, events } : { tasks }) };
+  if (tasks.length === 0) return checked;
+  const stateBytes =
+    state === undefined || declares?.view === undefined ? undefined : estimateBytes(declares.view, state);
+  const added = events.length > 0 ? { tasks, stateBytes, events } : { tasks, stateBytes };
+  return { ...checked, result: merged(checked.result, added) };
 }

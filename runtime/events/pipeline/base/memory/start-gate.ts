@@ -5,7 +5,7 @@
  * the measured use. One event and one task may always run, so the gate never stops a pipeline.
  */
 
-import type { StateView } from '../../../../../core/events/entries/state-view.ts';
+import { estimateBytes, type StateView } from '../../../../../core/events/entries/state-view.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { SlowStart } from '../../../../../core/events/scheduling/slow-start.ts';
 import { parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
@@ -23,6 +23,7 @@ const POOL_SHARE = 0.4;
 const RECHECK_MS = 250;
 /** An estimate may be wrong, so after this time one more call starts, if the measured use is low. */
 const STAGGER = { afterMs: 1000, use: 0.5 } as const;
+const ESTIMATES_MAX = 4096;
 const SHOWN_MS = 2000;
 const LOG_AGAIN_MS = 600_000;
 
@@ -55,6 +56,8 @@ export class StartGate {
   /** By ref. */
   readonly #results: Reservations<string>;
   readonly #tasksByKey = new Map<string, number>();
+  /** By key: what the view has said of its latest record, and that record's length. */
+  readonly #estimates = new Map<string | null, { readonly chars: number; readonly bytes: number }>();
   /** Of the call that was admitted last. */
   #bytes = 0;
   #keyBytes = 0;
@@ -105,7 +108,7 @@ export class StartGate {
 
   /** @param running  events that are running or being committed */
   admitsEvent(event: PendingEvent, { record, ended }: KeyInput, running: number, elapsedMs: number): boolean {
-    this.#keyBytes = this.#eventKeys.has(event.delivery.key) ? 0 : this.#bytesOf(record);
+    this.#keyBytes = this.#eventKeys.has(event.delivery.key) ? 0 : this.#bytesOf(event.delivery.key, record);
     this.#bytes = this.#keyBytes + (ended?.end.type === 'done' ? COPIES * ended.end.result.length : 0);
     const isAdmitted =
       this.#hasRoom('event', running, elapsedMs) &&
@@ -123,7 +126,7 @@ export class StartGate {
   }
 
   admitsTask({ key, data }: StoredTask, record: string | null, running: number, elapsedMs: number): boolean {
-    this.#bytes = this.#tasksByKey.has(key) ? 0 : this.#bytesOf(record);
+    this.#bytes = this.#tasksByKey.has(key) ? 0 : this.#bytesOf(key, record);
     if (!this.#hasRoom('task', running, elapsedMs)) return false;
     // Results that come a second apart do not add up.
     const isApart = elapsedMs - this.#startedMs.task >= STAGGER.afterMs;
@@ -159,15 +162,30 @@ export class StartGate {
     return COPIES * (data.length + this.#resultBytes);
   }
 
-  #bytesOf(record: string | null): number {
+  /** A result has changed the key's record. @param bytes  the view's estimate, if the handler's thread has made it */
+  onRecord(key: string | null, record: string | null, bytes: number | undefined): void {
+    if (this.#estimates.size >= ESTIMATES_MAX) this.#estimates.clear();
+    if (record === null || bytes === undefined) this.#estimates.delete(key);
+    else this.#estimates.set(key, { chars: record.length, bytes });
+  }
+
+  #bytesOf(key: string | null, record: string | null): number {
+    if (record === null) return 0;
+    return Math.max(COPIES * record.length, this.#estimateOf(key, record));
+  }
+
+  #estimateOf(key: string | null, record: string): number {
     const { view } = this.#options;
-    if (record === null || view?.bytesOf === undefined) return COPIES * (record?.length ?? 0);
+    if (view?.bytesOf === undefined) return 0;
+    const known = this.#estimates.get(key);
+    // The length tells if another process has changed the record.
+    if (known?.chars === record.length) return known.bytes;
     try {
-      const { state } = parseKeyRecord(record);
-      const bytes = state === undefined ? 0 : Math.ceil(view.bytesOf(state));
-      return Math.max(COPIES * record.length, Number.isSafeInteger(bytes) ? bytes : 0);
+      const bytes = estimateBytes(view, parseKeyRecord(record).state);
+      this.onRecord(key, record, bytes);
+      return bytes;
     } catch {
-      return COPIES * record.length; // the call itself reports a state that it cannot read
+      return 0; // the call itself reports a record that it cannot read
     }
   }
 

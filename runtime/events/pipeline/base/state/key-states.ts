@@ -122,6 +122,7 @@ export class KeyStates {
     this.#store = store;
     this.#view = view;
     store.touch = (key, why) => this.#touch(key, why ?? 'work');
+    store.isObserved = (key) => this.#comparers.size > 0 || this.#watchers.has(key);
     this.#listenToCommits();
     this.#stopListening();
     this.#stopListening = store.listen({
@@ -146,7 +147,7 @@ export class KeyStates {
 
   /** Returns undefined if the key has no state. */
   async stateOf(key: string): Promise<unknown> {
-    return await this.query((records) => this.#stateIn(records, key));
+    return await this.#show(key, (records) => this.#stateIn(records, key));
   }
 
   /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed, and fails if it halts. */
@@ -280,7 +281,7 @@ export class KeyStates {
     show = (records: KeyStore, key: string, record: KeyRecord): unknown => this.#stateIn(records, key, record),
   ): Promise<StatePage> {
     const range = pageRange({ prefix, after, limit });
-    return this.query((records) => {
+    return this.#show(null, (records) => {
       const { length: labelCount } = Object.keys(where);
       const keys = labelCount === 0 ? records.keyNames(range) : records.labels.candidates(where, range);
       const entries: KeyEntry[] = [];
@@ -333,7 +334,7 @@ export class KeyStates {
 
   /** The timers that are due first. */
   timers({ key, limit }: KeySelection): Promise<readonly TimerOfKey[]> {
-    return this.query((records) => {
+    return this.#show(key, (records) => {
       const firsts = (partition: string) => records.due('timer', Number(partition), { limit });
       const earliest = key !== null ? [] : Object.keys(records.counts.partitions).flatMap(firsts);
       const keys =
@@ -372,6 +373,12 @@ export class KeyStates {
     }
   }
 
+  /** A query for the state or timers of a key, or of all keys. */
+  #show<Result>(key: string | null, use: (records: KeyStore) => Result): Promise<Result> {
+    const revealed = this.#store.reveal(key);
+    return revealed === undefined ? this.query(use) : revealed.then(() => this.query(use));
+  }
+
   #stateIn(
     records: KeyStore,
     key: string,
@@ -383,7 +390,7 @@ export class KeyStates {
 
   #sendCurrent(key: string, watcher: Watcher): void {
     this.#follow();
-    this.query((records) => watcher.next(JSON.stringify(this.#stateIn(records, key)))).catch((error: unknown) =>
+    this.#show(key, (records) => watcher.next(JSON.stringify(this.#stateIn(records, key)))).catch((error: unknown) =>
       watcher.error(error),
     );
   }

@@ -59,6 +59,10 @@ export class PipelineStore {
   onApplying: ((record: StoreRecord) => void) | null = null;
   /** Call it when a key has changed without a record: an event of it has come or gone, or a task of it has begun. */
   touch: (key: string, why?: 'published') => void = () => {};
+  /** Whether a program follows the key's commits. */
+  isObserved: (key: string) => boolean = () => false;
+  /** Call it before you show a program the records of a key, or of all keys. It commits the results that eager tasks hold back. */
+  reveal: (key: string | null) => Promise<void> | undefined = () => undefined;
   readonly #options: PipelineStoreOptions;
   readonly #listeners = new Set<StoreListener>();
   #nextId = 0;

@@ -1,7 +1,8 @@
 /** What one transaction will write to the store. Of several records for one key or note, only the last is written. */
 
 import type { Delivery } from '../../../../../core/events/contracts.ts';
-import type { Note, StoreRecord } from '../../../../../core/events/state/record-format.ts';
+import { NEVER, type Note, type StoreRecord } from '../../../../../core/events/state/record-format.ts';
+import { type StoredTask, taskText } from '../../../../../core/events/tasks/task-record.ts';
 import type { Emission } from '../../base/topics/topics.ts';
 
 export class Draft {
@@ -18,6 +19,8 @@ export class Draft {
   readonly #notes = new Map<string, Extract<StoreRecord, { type: 'note' }>>();
   /** The names of notes that the store does not have. */
   readonly #created = new Set<string>();
+  /** By ref. They are encoded last, because a task that runs in one pass is removed again by then. */
+  readonly #newTasks = new Map<string, StoredTask>();
   readonly #others: StoreRecord[] = [];
 
   constructor(store: { noteOf(name: string): Note | null }, emission: Emission, nowMs: number) {
@@ -28,20 +31,32 @@ export class Draft {
 
   /** Notes come last. */
   records(): readonly StoreRecord[] {
-    return [...this.#others, ...this.#keys.values(), ...this.#notes.values()];
+    const tasks = Array.from(this.#newTasks.values(), taskNote);
+    return [...this.#others, ...this.#keys.values(), ...this.#notes.values(), ...tasks];
   }
 
   add(record: StoreRecord): void {
     if (record.type === 'key') this.#keys.set(record.key, record);
     else if (record.type !== 'note') this.#others.push(record);
-    else if (record.text === null && this.#created.has(record.name)) this.#notes.delete(record.name);
-    else this.#notes.set(record.name, record);
+    else this.#addNote(record);
   }
 
-  /** Adds a note that the store does not have. If this transaction also removes it, nothing is written. */
-  create(note: Extract<StoreRecord, { type: 'note' }>): void {
-    if (!this.#notes.has(note.name)) this.#created.add(note.name);
-    this.add(note);
+  #addNote(note: Extract<StoreRecord, { type: 'note' }>): void {
+    this.#newTasks.delete(note.name);
+    if (note.text === null && this.#created.has(note.name)) this.#notes.delete(note.name);
+    else this.#notes.set(note.name, note);
+  }
+
+  /** Adds a task that the store does not have. If this transaction also removes it, nothing is written. */
+  addNewTask(task: StoredTask): void {
+    const replacesRemoval = this.#notes.delete(task.ref);
+    if (!replacesRemoval) this.#created.add(task.ref);
+    this.#newTasks.set(task.ref, task);
+  }
+
+  /** A task that was added, and has not changed since. `changesNote` and `noteOf` don't know it. */
+  newTask(ref: string): StoredTask | undefined {
+    return this.#newTasks.get(ref);
   }
 
   changesNote(name: string): boolean {
@@ -54,4 +69,8 @@ export class Draft {
     if (added === undefined) return this.#store.noteOf(name);
     return added.text === null ? null : { ...added, text: added.text };
   }
+}
+
+export function taskNote(task: StoredTask) {
+  return { type: 'note', partition: task.home, name: task.ref, text: taskText(task), expiresMs: NEVER, task } as const;
 }

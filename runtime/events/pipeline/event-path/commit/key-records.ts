@@ -1,9 +1,13 @@
 /** The part of a commit that writes its key's state and timers, and removes its events from the index. */
 
+import type { StartGate } from '../../base/memory/start-gate.ts';
 import { type PipelineStore, removalOf } from '../../base/state/pipeline-store.ts';
 import { addressOf, type CommitPart, recordOf } from './commit.ts';
 
-export function keyRecords({ keys, kind }: Pick<PipelineStore, 'keys' | 'kind'>): CommitPart {
+export function keyRecords(
+  { keys, kind }: Pick<PipelineStore, 'keys' | 'kind'>,
+  gate: Pick<StartGate, 'onRecord'>,
+): CommitPart {
   return {
     countOf(commit) {
       let count = recordOf(commit) === undefined ? 0 : 1;
@@ -19,7 +23,10 @@ export function keyRecords({ keys, kind }: Pick<PipelineStore, 'keys' | 'kind'>)
     },
     onAdded(commit) {
       const text = recordOf(commit);
-      if (text !== undefined && commit.events[0]?.isDiscarded === false) keys.stage(addressOf(commit.events).key, text);
+      if (text === undefined || commit.events[0]?.isDiscarded !== false) return;
+      const { key } = addressOf(commit.events);
+      keys.stage(key, text);
+      gate.onRecord(key, text, commit.result.stateBytes);
     },
     onCommitted(commit) {
       if (recordOf(commit) !== undefined) keys.settle(addressOf(commit.events).key);

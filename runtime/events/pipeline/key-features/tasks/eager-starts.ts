@@ -1,36 +1,44 @@
 /**
- * Lets an `eager` task begin before the result that starts it is committed (E195). Its event is durable, so a crash loses nothing.
+ * Runs a short job in one pass. An `eager` task begins before the result that starts it is committed (E195). Its event is durable, so a
+ * crash loses nothing.
  *
  *     result ──▶ held, waiting ──▶ held, begun ──▶ the result of onTask ──▶ one transaction has both results, and no task
  *                      │                │
- *                      └────────────────┴──▶ stored, like any other task. A call that has begun continues
+ *                      └────────────────┴──▶ a split: stored, like any other task. A call that has begun continues
  *
  * This file only holds a commit back. `TaskAttempts` owns the call from its first moment, so whatever waits for a task, or aborts it,
- * does so for this one too. Any later commit of the key stores the held one first, which keeps their order.
+ * does so for this one too. These split a pass:
+ *
+ *     any other commit of its key            a retry, a write, a checkpoint, another event. So the key's commits keep their order
+ *     whatever keeps tasks from starting     a pause, a stop, an erase, a rebalance, a full disk
+ *     a read of committed records            see `reveal`
+ *     the end of its hold                    see `HOLD_MS` and `WAIT_MS_PER_TASK`
  */
 
+import { dueMsOf } from '../../../../../core/events/state/key-record.ts';
 import { type ReadyEntry, rankOf } from '../../../../../core/events/tasks/task-index.ts';
 import type { StoredTask, TaskChange } from '../../../../../core/events/tasks/task-record.ts';
-import type { Seams } from '../../../shared/seams.ts';
-import { addressOf, type Commit, type CommitPart, type HeldCommits } from '../../event-path/commit/commit.ts';
+import { type Seams, systemTimer } from '../../../shared/seams.ts';
+import { addressOf, type Commit, type CommitPart, type HeldCommits, recordOf } from '../../event-path/commit/commit.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
 
-/**
- * How long a call may run before we store its task after all. The time grows with the slots, because each call then waits longer for
- * the thread.
- */
-const HOLD_MS = { min: 25, perSlot: 1, max: 250 };
+/** How long a call may run before we store its task after all. The short hold applies if somebody waits for the held result. */
+export const HOLD_MS = { short: 25, long: 1000 };
 /**
  * A held start still uses one of the pipeline's credits. So held starts may wait for a slot only while slots become free quickly, and
- * are stored otherwise. Each task that begins extends their wait by this much, to at most `HOLD_MS.max` from now.
+ * are stored otherwise. Each task that begins extends their wait by this much, to at most the long hold from now.
  */
-const WAIT_MS_PER_TASK = 2;
+const WAIT_MS_PER_TASK = 5;
+/** A read waits at most this long for the commits that it has released, so it also works while nothing can be written. */
+const REVEAL_MS = 250;
 /** If more stored tasks than this are waiting, a held start is stored at once. */
 const STORED_MAX = 4096;
 
 interface HeldStart {
   readonly commit: Commit;
   readonly task: StoredTask;
+  /** The elapsed time at which the hold began. */
+  readonly sinceMs: number;
   /** Set when the task begins. If its call still runs at this elapsed time, the task is stored. */
   untilMs: number;
 }
@@ -45,13 +53,12 @@ interface EagerStartsOptions {
   readonly records: TaskRecords;
   readonly commits: HeldCommits;
   readonly seams: EagerSeams;
-  readonly slots: () => { readonly all: number; readonly free: number };
+  readonly freeSlots: () => number;
   readonly isRunning: (ref: string) => boolean;
+  readonly onChange: () => void;
 }
 
 export class EagerStarts implements CommitPart {
-  /** The elapsed time at which `storeOverdue` has more to do. */
-  nextMs = Infinity;
   readonly #options: EagerStartsOptions;
   /** By key, the oldest first. */
   readonly #waiting = new Map<string, HeldStart>();
@@ -64,6 +71,11 @@ export class EagerStarts implements CommitPart {
   readonly #storedWaiting = new Set<Commit>();
   /** The elapsed time until which starts may wait for a slot. */
   #waitUntilMs = 0;
+  /** No hold in `#begun` ends before this elapsed time. */
+  #firstEndMs = Infinity;
+  /** The commits that reads have released, and the functions that let those reads continue. */
+  readonly #revealed = new Set<Commit>();
+  readonly #readers = new Set<() => void>();
   /** Called if a task has begun, but will never be stored, because the result that started it was refused or discarded. */
   onUndoneTask: (task: StoredTask) => void = () => {};
 
@@ -74,6 +86,12 @@ export class EagerStarts implements CommitPart {
   /** Tasks that wait or have begun, and that the store does not count yet. */
   get size(): number {
     return this.#waiting.size + this.#begun.size + this.#storedBegun.size;
+  }
+
+  /** The elapsed time at which `storeOverdue` has more to do. */
+  get nextMs(): number {
+    const begunMs = this.#begun.size > 0 ? this.#firstEndMs : Infinity;
+    return this.#waiting.size > 0 ? Math.min(begunMs, this.#waitUntilMs) : begunMs;
   }
 
   /** Whether the task has begun, and its start is still held. */
@@ -93,10 +111,11 @@ export class EagerStarts implements CommitPart {
       this.#storedWaiting.add(commit);
       return false;
     }
-    const { slots, seams } = this.#options;
-    if (this.#waiting.size === 0 && slots().free > 0)
-      this.#waitUntilMs = Math.max(this.#waitUntilMs, seams.clock.elapsedMs() + this.#holdMs);
-    this.#waiting.set(task.key, { commit, task, untilMs: Infinity });
+    const { freeSlots, seams } = this.#options;
+    const sinceMs = seams.clock.elapsedMs();
+    if (this.#waiting.size === 0 && freeSlots() > 0)
+      this.#waitUntilMs = Math.max(this.#waitUntilMs, sinceMs + HOLD_MS.short);
+    this.#waiting.set(task.key, { commit, task, sinceMs, untilMs: Infinity });
     return true;
   }
 
@@ -149,25 +168,41 @@ export class EagerStarts implements CommitPart {
 
   /** Call it for each task that begins, also a stored one. */
   onBegun({ key, ref }: StoredTask, elapsedMs: number): void {
-    this.#waitUntilMs = Math.min(Math.max(this.#waitUntilMs, elapsedMs) + WAIT_MS_PER_TASK, elapsedMs + HOLD_MS.max);
+    this.#waitUntilMs = Math.min(Math.max(this.#waitUntilMs, elapsedMs) + WAIT_MS_PER_TASK, elapsedMs + HOLD_MS.long);
     const start = this.#waiting.get(key);
     if (start?.task.ref !== ref) return;
-    start.untilMs = elapsedMs + this.#holdMs;
+    start.untilMs = elapsedMs + (this.#isAwaited(start) ? HOLD_MS.short : HOLD_MS.long);
+    this.#firstEndMs = Math.min(this.#firstEndMs, start.untilMs);
     this.#waiting.delete(key);
     this.#begun.set(key, start);
   }
 
+  /** Whether a caller, an observer or a timer waits for the held result. */
+  #isAwaited({ commit, task }: HeldStart): boolean {
+    const { intake, seams } = this.#options;
+    if (commit.result.replies?.some((reply) => !reply.isLater)) return true;
+    if (intake.store.isObserved(task.key)) return true;
+    const timerMs = dueMsOf(recordOf(commit) ?? null);
+    return timerMs !== null && timerMs < seams.clock.now() + HOLD_MS.long;
+  }
+
   /** Call it after the tasks that can begin have begun. */
   storeOverdue(elapsedMs: number): void {
+    const { intake, freeSlots } = this.#options;
     if (this.#waiting.size > 0 && !this.#mayWait(elapsedMs)) for (const key of this.#waiting.keys()) this.store(key);
-    this.nextMs = this.#waiting.size > 0 ? this.#waitUntilMs : Infinity;
+    // With more slots than credits, running calls would keep the next events unread.
+    const needsCredits = this.#begun.size > intake.settings.inFlightMax / 2 && !intake.hasRoom && freeSlots() > 0;
+    if (needsCredits) this.#endHolds(Infinity);
+    else if (elapsedMs >= this.#firstEndMs) this.#endHolds(elapsedMs);
+  }
+
+  /** Stores the running tasks whose holds end by this elapsed time. */
+  #endHolds(elapsedMs: number): void {
+    this.#firstEndMs = Infinity;
     for (const { task, untilMs } of this.#begun.values()) {
-      if (untilMs > elapsedMs) {
-        this.nextMs = Math.min(this.nextMs, untilMs);
-        return;
-      }
+      if (untilMs > elapsedMs) this.#firstEndMs = Math.min(this.#firstEndMs, untilMs);
       // If the call has ended, its outcome has its own time limit, so we leave the start held.
-      if (this.#options.isRunning(task.ref)) this.store(task.key);
+      else if (this.#options.isRunning(task.ref)) this.store(task.key);
     }
   }
 
@@ -194,7 +229,47 @@ export class EagerStarts implements CommitPart {
 
   storeAll(): void {
     for (const key of [...this.#begun.keys(), ...this.#waiting.keys()]) this.store(key);
-    this.nextMs = Infinity;
+  }
+
+  /**
+   * Somebody is about to read committed records, so the short hold applies. Otherwise a list could miss a job that has run for a second.
+   * @param key  null for all keys
+   * @returns a promise if the read has to wait for commits
+   */
+  reveal(key: string | null): Promise<void> | undefined {
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    const starts = this.#startsOf(key);
+    for (const start of starts) {
+      start.untilMs = start.sinceMs + HOLD_MS.short;
+      this.#firstEndMs = Math.min(this.#firstEndMs, start.untilMs);
+      if (start.untilMs > nowMs) continue;
+      this.#revealed.add(start.commit);
+      this.store(start.task.key);
+    }
+    if (starts.length > 0) queueMicrotask(this.#options.onChange);
+    return this.#revealed.size === 0 ? undefined : this.#untilRevealed();
+  }
+
+  #startsOf(key: string | null): readonly HeldStart[] {
+    if (key === null) return [...this.#begun.values(), ...this.#waiting.values()];
+    const start = this.#begun.get(key) ?? this.#waiting.get(key);
+    return start === undefined ? [] : [start];
+  }
+
+  #untilRevealed(): Promise<void> {
+    return new Promise((resolve) => {
+      const stopTimer = systemTimer(REVEAL_MS, () => this.#releaseReaders());
+      this.#readers.add(() => {
+        stopTimer();
+        resolve();
+      });
+    });
+  }
+
+  #releaseReaders(): void {
+    for (const release of this.#readers) release();
+    this.#readers.clear();
+    this.#revealed.clear();
   }
 
   countOf(): number {
@@ -204,7 +279,11 @@ export class EagerStarts implements CommitPart {
   addRecords(): void {}
 
   onCommitted(commit: Commit): void {
-    if (commit.result.tasks !== undefined && !this.#storedBegun.delete(commit)) this.#storedWaiting.delete(commit);
+    if (commit.result.tasks === undefined) return;
+    this.#storedBegun.delete(commit);
+    this.#storedWaiting.delete(commit);
+    const wasRevealed = this.#revealed.delete(commit);
+    if (wasRevealed && this.#revealed.size === 0) this.#releaseReaders();
   }
 
   onUndone(commit: Commit): void {
@@ -217,10 +296,6 @@ export class EagerStarts implements CommitPart {
 
   get #firstWaiting(): StoredTask | null {
     return this.#waiting.size === 0 ? null : (this.#waiting.values().next().value?.task ?? null);
-  }
-
-  get #holdMs(): number {
-    return Math.min(Math.max(HOLD_MS.min, HOLD_MS.perSlot * this.#options.slots().all), HOLD_MS.max);
   }
 }
 

@@ -43,6 +43,7 @@ import type { TaskBars } from '../unhandled/task-bars.ts';
 import type { AwaitedCalls } from './awaited-calls.ts';
 import type { DetachedCalls } from './detached-calls.ts';
 import type { EagerStarts } from './eager-starts.ts';
+import type { ResumeOrder } from './resume-order.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import { charsIn, recordsFor, type TaskIntake, type TaskRecords } from './task-records.ts';
 
@@ -83,6 +84,7 @@ interface TaskAttemptsOptions {
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
   readonly eager: EagerStarts;
+  readonly order: ResumeOrder;
   readonly detached: DetachedCalls;
   readonly awaited: Pick<AwaitedCalls, 'has' | 'size' | 'tasks' | 'startOf'>;
   readonly blocks: LongBlocks | null;
@@ -202,9 +204,10 @@ export class TaskAttempts {
     return eager.isAlone(task) && !this.isBusy(task.ref) && !bars.has(task.key) ? 'begin' : 'store';
   }
 
-  /** Whether the disk and the memory have room for it. */
+  /** Whether it is its turn, and the disk and the memory have room for it. */
   #admits(task: StoredTask, isHeld: boolean, elapsedMs: number): boolean {
-    const { queue, gate } = this.#options;
+    const { queue, gate, order } = this.#options;
+    if (!order.admits(task, elapsedMs)) return false;
     if (this.diskProblem !== null) {
       queue.nextMs = Math.min(queue.nextMs, elapsedMs + DISK_HOLD_MS);
       return false;

@@ -2,7 +2,7 @@
  * Brings each task's outcome to `onTask`, once (E191). The scheduler gets it like a timer that has come due, and the commit of its result
  * removes the task.
  *
- * A fresh outcome is held in memory for a few milliseconds. If `onTask` has returned by then, the outcome needs no commit of its own.
+ * A fresh outcome is held in memory for a moment. If `onTask` has returned by then, the outcome needs no commit of its own.
  */
 
 import { queueOf } from '../../../../../core/events/scheduling/key-queue.ts';
@@ -23,11 +23,12 @@ import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { instantOf } from '../../../shared/seams.ts';
 import { type Commit, type CommitPart, lettersOf } from '../../event-path/commit/commit.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
+import { HOLD_MS } from './eager-starts.ts';
+import type { OutcomeShortcut } from './outcome-shortcut.ts';
 import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
 
 /** The records that a task's end writes: for the task, its replacement and its stream. */
 const END_RECORDS = 6;
-const HOLD_MS = 25;
 /** The delay before a fenced commit is tried again. */
 const AGAIN_MS = 1000;
 /** With so many outcomes uncommitted, or once their results fill the memory budget, no task starts. */
@@ -52,6 +53,7 @@ interface TaskOutcomesOptions {
   readonly intake: TaskIntake;
   readonly records: TaskRecords;
   readonly isStartHeld: (task: StoredTask) => boolean;
+  readonly shortcut: OutcomeShortcut;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -86,7 +88,7 @@ export class TaskOutcomes implements CommitPart {
     return this.#held.size >= HELD_MAX || this.#memory.room <= 0;
   }
 
-  /** It lasts no longer than their hold. */
+  /** Whether too many outcomes wait for `onTask`. No task starts meanwhile. That ends with their hold, when each gets its own commit. */
   get isBehind(): boolean {
     if (this.#unsent.size < BEHIND_MAX) return false;
     let count = 0;
@@ -104,13 +106,15 @@ export class TaskOutcomes implements CommitPart {
 
   /** Gives a ready task its outcome. Nothing changes that afterwards, unless it is lost before its commit. */
   end(ready: StoredTask, { progress, end: given }: Required<TaskVerdict>): void {
-    const { clock, records } = this.#options;
+    const { clock, records, isStartHeld } = this.#options;
     const checkpoint = given.type === 'failed' && records.checkpointOf(ready);
     const end = checkpoint ? { ...given, checkpoint } : given;
     const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
     // After a crash it is committed first, because `onTask` may have been the cause.
     const pending = ready.started === undefined ? this.offer(task) : null;
-    const held = { task, end, pending, commitAtMs: pending === null ? 0 : clock.elapsedMs() + HOLD_MS };
+    // A stored task may have taken hours, so a crash should not lose its outcome.
+    const holdMs = isStartHeld(task) ? HOLD_MS.long : HOLD_MS.short;
+    const held = { task, end, pending, commitAtMs: pending === null ? 0 : clock.elapsedMs() + holdMs };
     this.#held.set(task.ref, held);
     this.#unsent.add(held);
     this.#memory.bytes += charsOf(held);
@@ -118,11 +122,13 @@ export class TaskOutcomes implements CommitPart {
 
   /** Gives the scheduler an outcome. @returns null if it has it already */
   offer(task: StoredTask): PendingEvent | null {
-    const { intake, pipeline, clock, isStartHeld } = this.#options;
+    const { intake, pipeline, clock, isStartHeld, shortcut } = this.#options;
     const [partition, event] = [intake.partitionOf(task.home) ?? task.home, taskEvent(task, pipeline)];
     const delivery = { topic: intake.topic.name, partition, offset: -1, key: task.key, event };
     if (isStartHeld(task)) return intake.scheduler.joinOutcome(delivery, instantOf(clock));
-    return intake.scheduler.timers.armOutcome(delivery, Math.min(task.dueMs, Math.floor(clock.now())));
+    const outcome = intake.scheduler.timers.armOutcome(delivery, Math.min(task.dueMs, Math.floor(clock.now())));
+    if (outcome !== null) shortcut.add(outcome);
+    return outcome;
   }
 
   /** Commits the outcomes that something holds up. Call it after the executor has started what it can. */

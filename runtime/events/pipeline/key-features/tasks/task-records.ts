@@ -20,7 +20,6 @@ import {
   type TaskChange,
   type TaskProgress,
   taskIn,
-  taskText,
   valueNameOf,
 } from '../../../../../core/events/tasks/task-record.ts';
 import {
@@ -30,7 +29,7 @@ import {
   type Commits,
   type RecordWriter,
 } from '../../event-path/commit/commit.ts';
-import type { Draft } from '../../event-path/commit/draft.ts';
+import { type Draft, taskNote } from '../../event-path/commit/draft.ts';
 import type { Intake, StoreView } from '../../event-path/intake/intake.ts';
 import type { StreamWriter } from '../streams/stream-writer.ts';
 
@@ -62,6 +61,11 @@ export type TaskIntake = StoreView &
     | 'loadOf'
     | 'loads'
     | 'settings'
+    | 'subscription'
+    | 'partitions'
+    | 'arriving'
+    | 'hasRoom'
+    | 'haltIfBug'
     | 'mayHoldUpPriority'
   >;
 
@@ -89,6 +93,8 @@ export class TaskRecords implements CommitPart {
 
   /** The task as it is committed, or as a draft leaves it. */
   read(ref: string, draft?: Draft): StoredTask | null {
+    const added = draft?.newTask(ref);
+    if (added !== undefined) return added;
     if (draft?.changesNote(ref)) return taskIn(draft.noteOf(ref));
     return this.#intake.store.mirror.read((records) => records.task(ref));
   }
@@ -119,7 +125,10 @@ export class TaskRecords implements CommitPart {
 
   /** Of the key's committed tasks of this name. */
   lastRefOf(key: string, name: string): string | undefined {
-    const { from, before } = refRange(key, name);
+    return this.#lastRefIn(refRange(key, name));
+  }
+
+  #lastRefIn({ from, before }: ReturnType<typeof refRange>): string | undefined {
     return this.#intake.store.mirror.read((records) => records.noteNames({ from, before, limit: 1, reverse: true }))[0];
   }
 
@@ -239,7 +248,7 @@ export class TaskRecords implements CommitPart {
     if (imported && this.#intake.store.notes({ ...range, limit: 100 }).some((one) => taskIn(one)?.id === imported.id))
       return;
     const lastRefs = this.#lastRefs.get(draft) ?? new Map<string, string>();
-    const lastRef = lastRefs.get(range.from) ?? this.lastRefOf(key, name);
+    const lastRef = lastRefs.get(range.from) ?? this.#lastRefIn(range);
     const last = lastRef === undefined ? null : this.read(lastRef, draft);
     const replaces = last !== null && isOpen(last);
     if (redrives !== undefined && replaces && last.letter)
@@ -259,7 +268,7 @@ export class TaskRecords implements CommitPart {
     if (resumes) this.streams.resume(added, draft);
     // An earlier crash may have been this eager task's fault. With an empty `load`, the task counts as left over from that crash. So
     // its next start is recorded, and another crash counts against it.
-    draft.create(noteOf(isEager && isUncertain ? { ...added, isUncertain, load: '' } : added));
+    draft.addNewTask(isEager && isUncertain ? { ...added, isUncertain, load: '' } : added);
   }
 
   #import(added: StoredTask, imported: NonNullable<TaskChange['imported']>, draft: Draft): void {
@@ -276,11 +285,7 @@ export class TaskRecords implements CommitPart {
 }
 
 function put(task: StoredTask, draft: Draft): void {
-  draft.add(noteOf(task));
-}
-
-function noteOf(task: StoredTask) {
-  return { type: 'note', partition: task.home, name: task.ref, text: taskText(task), expiresMs: NEVER, task } as const;
+  draft.add(taskNote(task));
 }
 
 function putNote({ home: partition }: StoredTask, name: string, text: string | null, draft: Draft): void {

@@ -42,6 +42,8 @@ import { AwaitedCalls } from './awaited-calls.ts';
 import { BackoffShift } from './backoff-shift.ts';
 import { DetachedCalls } from './detached-calls.ts';
 import { EagerStarts } from './eager-starts.ts';
+import { OutcomeShortcut } from './outcome-shortcut.ts';
+import { ResumeOrder } from './resume-order.ts';
 import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
 import { type TaskIntake, TaskRecords } from './task-records.ts';
@@ -79,6 +81,7 @@ export class Tasks implements LeavingTasks {
   readonly attempts: TaskAttempts;
   readonly outcomes: TaskOutcomes;
   readonly eager: EagerStarts;
+  readonly order: ResumeOrder;
   /** Requests whose time is up, by task id, with the pipeline that replies. `TaskRequests` takes them. */
   readonly overdueRequests = new Map<string, string>();
   /** The stop's time is over. */
@@ -87,6 +90,7 @@ export class Tasks implements LeavingTasks {
   isPaused: boolean;
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
+  readonly #shortcut: OutcomeShortcut;
   readonly #detached: DetachedCalls;
   readonly #awaited: AwaitedCalls;
   readonly #backoffs: BackoffShift;
@@ -105,8 +109,12 @@ export class Tasks implements LeavingTasks {
     const records = new TaskRecords(intake, commits, new StreamWriter(intake, options.hasStreamReader));
     const { clock } = seams;
     const isRunning = (ref: string): boolean => this.attempts.startOf(ref) !== undefined;
-    const eager = new EagerStarts({ intake, records, commits, seams, isRunning, slots: () => queue.slots });
-    const outcomes = new TaskOutcomes({ ...options, records, clock, isStartHeld: (task) => eager.isHeld(task) });
+    const { unhandled } = options.bars;
+    const eager = new EagerStarts({ ...options, records, isRunning, freeSlots: () => queue.freeSlots });
+    const shortcut = new OutcomeShortcut({ ...options, unhandled });
+    const order = new ResumeOrder({ ...options, unhandled, hasSlot: (key) => queue.hasSlot(key) });
+    const isStartHeld = (task: StoredTask): boolean => eager.isHeld(task);
+    const outcomes = new TaskOutcomes({ ...options, records, clock, shortcut, isStartHeld });
     const queue: TaskQueue = new TaskQueue({
       ...sent.options,
       read: (use) => this.#read(use),
@@ -127,6 +135,8 @@ export class Tasks implements LeavingTasks {
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
     this.parts = [outcomes, records, eager];
     this.eager = eager;
+    this.order = order;
+    this.#shortcut = shortcut;
     eager.onUndoneTask = ({ ref }) => this.#revoke((task) => task.ref === ref, 'its start was not committed');
     this.queue = queue;
     this.outcomes = outcomes;
@@ -136,6 +146,7 @@ export class Tasks implements LeavingTasks {
       records,
       outcomes,
       eager,
+      order,
       detached,
       awaited,
       onFree: ({ ref }) => this.#freed.add(ref),
@@ -214,12 +225,14 @@ export class Tasks implements LeavingTasks {
       store.mirror.attempt(() => this.attempts.start(now));
       this.eager.storeOverdue(elapsedMs);
     } else this.eager.storeAll();
+    this.#shortcut.step();
     this.outcomes.commitHeld(elapsedMs, mayStart);
   }
 
   /** Milliseconds until it has something to do. */
   waitMs({ elapsedMs }: Instant): number {
-    return Math.max(0, Math.min(this.#nextMs, this.queue.nextMs, this.outcomes.nextMs, this.eager.nextMs) - elapsedMs);
+    const { queue, outcomes, eager, order } = this;
+    return Math.max(0, Math.min(this.#nextMs, queue.nextMs, outcomes.nextMs, eager.nextMs, order.nextMs) - elapsedMs);
   }
 
   find(outcome: PendingEvent): EndedTask | null {

@@ -80,6 +80,11 @@ export class LookAhead {
     return found;
   }
 
+  /** False only if the key has none of the events that were scanned, and are not passed. */
+  mayHave(key: string): boolean {
+    return this.#indexedTo < this.#scannedTo || this.#index.offsetsOf(key).length > 0;
+  }
+
   get #hasRoom(): boolean {
     return this.#index.size < (this.#options.indexedMax ?? INDEXED_MAX);
   }

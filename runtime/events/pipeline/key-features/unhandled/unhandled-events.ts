@@ -20,6 +20,7 @@ import { withGap } from '../../../../../core/events/scheduling/fair/gap.ts';
 import { kindOfStored } from '../../../../../core/events/scheduling/work-kinds.ts';
 import type { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import { deliveryIn } from '../../../../../core/events/state/record-format.ts';
+import { DEFAULT_PRIORITY, priorityIn } from '../../../../../core/events/tenants/lane.ts';
 import { raceAbort } from '../../../../kit/race-abort.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
@@ -49,6 +50,8 @@ interface Partition {
   readonly isOwn: boolean;
   readonly isCurrent: () => boolean;
   readonly lookAhead: LookAhead;
+  /** By priority: the last event that a scan has found. */
+  readonly lastOffsets: Map<number, number>;
   /** For an own partition: what was settled when it was first needed. Beyond what the scheduler has, that does not change. */
   position: GroupPosition | null;
 }
@@ -184,6 +187,29 @@ export class UnhandledEvents {
     if (partition.isOwn && (await this.#passSettled(partition))) await partition.lookAhead.catchUp();
   }
 
+  /**
+   * Scans a partition of this process.
+   * @returns a test, which is false only for a key of this partition whose events from before the call are all read
+   */
+  async scanKeys(number: number): Promise<(key: string) => boolean> {
+    const partition = this.#partition(number);
+    const { lookAhead } = partition;
+    if (!partition.isOwn || !(await this.#passSettled(partition))) return () => true;
+    await lookAhead.catchUp();
+    lookAhead.passTo(this.#options.intake.scheduler.timers.nextOf(number));
+    return (key) => !partition.isCurrent() || this.partitionOf(key) !== number || lookAhead.mayHave(key);
+  }
+
+  /** Whether a scan has found an event that is more urgent than this priority, and is still unread. */
+  hasMoreUrgent(priority: number): boolean {
+    for (const { number, isOwn, isCurrent, lastOffsets } of this.#partitions.values()) {
+      if (!isOwn || !isCurrent()) continue;
+      for (const [found, offset] of lastOffsets)
+        if (found < priority && this.isUnread({ partition: number, offset })) return true;
+    }
+    return false;
+  }
+
   /** Frees the memory for events that the pipeline has read. */
   forgetRead(): void {
     const { timers } = this.#options.intake.scheduler;
@@ -200,12 +226,21 @@ export class UnhandledEvents {
     const lookAhead = new LookAhead({
       scan: (from) => intake.topic.propagator.scanPartition(number, from, signal),
       onEvent: (one) => {
+        if (!isSettled(partition.position ?? NOTHING_SETTLED, one.offset))
+          partition.lastOffsets.set(priorityIn(one.event.priority) ?? DEFAULT_PRIORITY, one.offset);
         const delivery = partition.isOwn && scanned.matches(one.event) ? this.#deliveryOf(partition, one) : null;
         if (delivery !== null && this.#willBeHandled([delivery]).length > 0) scanned.add(delivery);
       },
     });
     const isCurrent = (): boolean => stillOwns() && isOwn() === partition.isOwn;
-    const partition: Partition = { number, isOwn: isOwn(), isCurrent, lookAhead, position: null };
+    const partition: Partition = {
+      number,
+      isOwn: isOwn(),
+      isCurrent,
+      lookAhead,
+      lastOffsets: new Map(),
+      position: null,
+    };
     this.#partitions.set(number, partition);
     return partition;
   }

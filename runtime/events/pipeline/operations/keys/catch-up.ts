@@ -27,8 +27,9 @@ export async function catchUp(
     ? Object.fromEntries(await propagator.writtenEnds())
     : await ownOffsets(running, pipeline, 'end');
   for (let looks = 1; ; looks += 1) {
-    const { halted } = intakeOf(running, pipeline);
+    const { halted, store } = intakeOf(running, pipeline);
     if (halted !== null) throw halted;
+    await store.reveal(null);
     const settled = [await ownOffsets(running, pipeline, 'unsettled'), ...((await others?.()) ?? [])];
     const isRead = Object.entries(ends).every(([partition, end]) =>
       settled.some((one) => (one[partition] ?? 0) >= end),

@@ -237,7 +237,7 @@ export class Sink implements IntakeReader {
     const parts = [
       ...(this.tasks === null ? [] : [limiters.taskCheck, WITHDRAWALS]),
       problemLabels(pipeline, intake.store, hooks.problem),
-      keyRecords(intake.store),
+      keyRecords(intake.store, this.#gate),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),
       this.#duplicates,
@@ -529,6 +529,7 @@ export class Sink implements IntakeReader {
       hasTasks: this.tasks !== null,
     });
     if (this.#options.view !== undefined) this.#followKeys();
+    this.intake.store.reveal = (key) => (this.isRunning ? this.tasks?.eager.reveal(key) : undefined);
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#keepTicking();
@@ -827,6 +828,7 @@ export class Sink implements IntakeReader {
       { step: () => this.#gate.step(), waitMs: (now) => this.#gate.nextMs - now.elapsedMs },
       { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
       intake.guard,
+      tasks && { step: (now) => tasks.order.step(this.isPaused || tasks.isPaused, now.elapsedMs) },
       tasks,
       // Clean up, and make room.
       { step: () => this.#followLoads() },

@@ -1,4 +1,5 @@
 import { NonRetryableError } from '../../../../../../../core/events/results/failure.ts';
+import { parseKeyRecord } from '../../../../../../../core/events/state/key-record.ts';
 import type { TaskAccess } from '../../../../../../../core/hooks/index.ts';
 import type { Clock } from '../../../../../../../core/hooks/steps.ts';
 import type { TaskContext, TaskSetting } from '../../../../../../../core/hooks/tasks.ts';
@@ -29,12 +30,14 @@ async function withEagerTasks(run: Run, options: Partial<PathOptions<string>> = 
         if (isUncertain) uncertain.push(id);
         if (type === 'cancel') return { tasks: { job: null } };
         const { more, ...setting } = (data ?? {}) as TaskSetting & { more?: object };
-        return { state: `started ${id}`, tasks: { job: { eager: true, data: replyLater(), ...setting } }, ...more };
+        const caller = type === 'accept' ? null : replyLater();
+        return { state: `started ${id}`, tasks: { job: { eager: true, data: caller, ...setting } }, ...more };
       },
       async runTask({ key }, context) {
         starts.push((await stateOf(key)) === context.state ? key : `${key}!`);
         return await run({ ...context, clock, key });
       },
+      onTimer: () => ({ tasks: { job: null } }),
       onTask: ({ result, error, data: to }) => ({
         state: error ? `${error.code ?? error.message}${error.isUncertain ? '?' : ''}` : String(result),
         replies: typeof to === 'string' ? [{ to, reply: result }] : [],
@@ -43,7 +46,9 @@ async function withEagerTasks(run: Run, options: Partial<PathOptions<string>> = 
   });
   await rig.restart();
   const records = async () => (await new MemoryEventLog(rig.znodes, rig.clock).localTopics().endsOf('p.state'))[0];
-  const stateOf = (key: string): Promise<unknown> => rig.pipelines.keysOf('p').stateOf(key);
+  // A program's read would split the pass.
+  const stateOf = (key: string): Promise<unknown> =>
+    rig.pipelines.keysOf('p').query((all) => parseKeyRecord(all.key(key)?.text ?? null).state);
   return { rig, clock: rig.clock, starts, uncertain, records, stateOf, stage: () => stage() };
 }
 
@@ -59,13 +64,13 @@ for (const propagator of ['log', 'memory']) {
     `over ${propagator}, an eager task that ends within its hold takes one record, and sees its result's state`,
     async () => {
       const { rig, clock, starts, records, stateOf } = await withEagerTasks(
-        async (context) => `${await lasting(20)(context)} after ${context.state}`,
+        async (context) => `${await lasting(900)(context)} after ${context.state}`,
         { config: { propagator } },
       );
       await rig.publish(['1:a']);
       assert.equal([starts, await stateOf('a'), rig.status.tasks?.running], [['a!'], undefined, 1]);
       assert.equal([rig.status.work?.running, rig.status.work?.waiting], [1, 0]);
-      await clock.advance(20);
+      await clock.advance(900);
       assert.equal([await stateOf('a'), rig.status.inFlight], ['done after started 1', 0]);
       if (propagator === 'log') assert.is(await records(), 1);
       assert.equal([rig.status.tasks?.waiting, rig.status.tasks?.ended], [0, 0]);
@@ -90,11 +95,56 @@ t('starts do not wait in memory behind slow tasks, and the stored ones keep thei
   const { rig, clock, starts, stateOf } = await withEagerTasks(lasting(1000), { settings: { concurrency: 1 } });
   await rig.publish(['a', 'b', 'c']);
   await clock.advance(30);
-  assert.equal([await stateOf('a'), await stateOf('c'), rig.status.inFlight], ['started a', 'started c', 0]);
+  assert.equal([await stateOf('b'), await stateOf('c'), rig.status.inFlight], ['started b', 'started c', 1]);
   await clock.advance(965);
   await rig.publish(['d']);
   await clock.advance(5000);
   assert.equal([starts, await stateOf('a')], [['a!', 'b', 'c', 'd'], 'done']);
+});
+
+t('a task that outlasts its hold is stored, and its call continues', async () => {
+  const { rig, clock, starts, stateOf } = await withEagerTasks(lasting(3000));
+  await rig.publish(['a']);
+  await clock.advance(1000);
+  assert.is(await stateOf('a'), 'started a');
+  await clock.advance(2000);
+  assert.equal([starts, await stateOf('a')], [['a!'], 'done']);
+});
+
+t('a read and a list show a result that has been held for 25 ms', async () => {
+  const { rig, clock, starts, stateOf } = await withEagerTasks(lasting(900), { settings: { concurrency: 2 } });
+  const states = rig.pipelines.keysOf('p');
+  await rig.publish(['a', 'b']);
+  await clock.advance(25);
+  assert.equal([await states.stateOf('a'), await stateOf('b')], ['started a', undefined]);
+  assert.is((await states.states({ key: null, limit: 10 })).length, 2);
+  await clock.advance(900);
+  assert.equal([starts, await stateOf('b')], [['a!', 'b!'], 'done']);
+});
+
+t('a caller, an observer and a timer wait only 25 ms for a held result', async () => {
+  const { rig, clock, stateOf } = await withEagerTasks(lasting(900), { settings: { concurrency: 3 } });
+  const seen: unknown[] = [];
+  const observer = rig.pipelines
+    .keysOf('p')
+    .stateOf$('observed')
+    .subscribe((state) => seen.push(state));
+  await rig.publish(['observed']);
+  await rig.publish(['timed'], { data: { more: { timers: { late: { afterMs: 100 } } } } });
+  await clock.advance(25);
+  const event = { type: 'accept', partitionkey: 'asked', data: { more: { reply: 'accepted' } } };
+  void rig.pipelines.request('in', event, { timeoutMs: 60_000 }).then((reply) => seen.push(reply));
+  await clock.advance(80);
+  observer.unsubscribe();
+  assert.equal([seen, await stateOf('timed')], [[undefined, 'started observed', 'accepted'], 'cancelled?']);
+});
+
+t('with more slots than credits, held results keep no slot empty', async () => {
+  const options = { settings: { concurrency: 100 }, pipeline: { inFlightMax: 20 } };
+  const { rig, clock, starts } = await withEagerTasks(lasting(900), options);
+  await rig.publish(keys(100));
+  await clock.advance(100);
+  assert.is(starts.length, 100);
 });
 
 const STORED_AT_ONCE: Record<string, Run> = {
@@ -162,7 +212,7 @@ t('instant eager tasks do not keep an urgent event unread behind their backlog',
   await rig.publish(['urgent'], { priority: 1 });
   await rig.pipelines.resume('p');
   await clock.advance(2);
-  assert.ok(starts.includes('urgent'), String(starts));
+  assert.match(starts[0] ?? '', 'urgent');
 });
 
 const LIMITS = {
@@ -286,7 +336,7 @@ t('if its partition is assigned again, an eager task is aborted, and the next ca
 
 t('if its result is refused, an eager task is aborted, and does not run early again', async () => {
   const aborted: string[] = [];
-  const run: Run = ({ signal, key, clock }) => clock.wait(1000, signal).catch(() => aborted.push(key));
+  const run: Run = ({ signal, key, clock }) => clock.wait(2000, signal).catch(() => aborted.push(key));
   const { rig, clock, starts, uncertain } = await withEagerTasks(run, {
     config: { propagator: 'memory' },
     settings: { stateMiB: 1 },
