@@ -74,8 +74,35 @@ t('SIGINT does the same, whether or not the host listens to SIGTERM', async () =
   assert.equal([await alone.ended, alone.stdout], [null, 'undefined\nreplied\n']);
   const own = run(`process.once('SIGINT', () => app.stop().then(() => setImmediate(process.exit, 7)));${interrupted}`);
   assert.equal([await own.ended, own.stdout], [7, '1\nreplied\n']);
-  assert.match(own.stderr, 'SIGINT: calls are served');
 });
+
+/** It gets Ctrl-C during its first job, and then waits for the others. */
+const finishing = (isDone: string): string => `import { once } from 'node:events';
+import { setTimeout as pause } from 'node:timers/promises';
+import { defineJob, runsOf } from '${import.meta.resolve('threadkeeper/workflow')}';
+const interrupted = once(process, 'SIGINT');
+let ran = 0;
+const resize = defineJob({ name: 'resize', concurrency: 1, run: () => interrupted.then(() => pause(20)).then(() => ++ran) });
+const app = defineApp({ handlers: [resize] });
+const jobs = runsOf(app, resize);
+for (let count = 0; count < 5; count++) await jobs.start();
+process.kill(process.pid, 'SIGINT');
+await interrupted;
+while (!(${isDone})) await pause(50);
+console.log(ran, await app.stop());`;
+
+t('work continues after SIGINT if the host listens to it and not to SIGTERM', async () => {
+  const script = run(finishing('ran === 5'));
+  assert.equal([await script.ended, script.stdout], [0, '5 true\n'], script.stderr);
+});
+
+for (const poll of ['jobs.counts()', 'jobs.list().next()', 'app.status()']) {
+  t(`a host that listens to both signals winds down at SIGINT, but work continues while it polls ${poll}`, async () => {
+    const host = run(`process.on('SIGTERM', () => {});${finishing(`await ${poll}, ran === 5`)}`);
+    assert.equal([await host.ended, host.stdout], [0, '5 true\n'], host.stderr);
+    assert.match(host.stderr, 'SIGINT: calls are served');
+  });
+}
 
 t("a second SIGINT ends a stop at once, unless it is npm's echo or the host listens", async () => {
   const twice = (between: string) => `const app = defineApp({ handlers: [counter('jobs', async () => {
@@ -88,7 +115,7 @@ await app.request('jobs', job);
 console.log('replied');`;
   const later = twice('await new Promise((resolve) => setTimeout(resolve, 600))');
   const outputs = [];
-  for (const code of [twice(''), `process.on('SIGINT', () => {});${later}`, later]) {
+  for (const code of [twice(''), `process.on('SIGINT', () => {}).on('SIGTERM', () => {});${later}`, later]) {
     const one = run(code);
     outputs.push([await one.ended, one.stdout]);
   }

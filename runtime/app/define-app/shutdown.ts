@@ -12,7 +12,7 @@ import type { JoinedRuntime } from '../join/joined-runtime.ts';
 
 /** What might go on forever counts for this long after the signal: a new subscription, and the requests of a port that is still open. */
 const PATIENCE_MS = 30_000;
-/** A caller that has read a key's state within this time may be polling it. */
+/** A caller that has read the progress of work within this time may be polling. */
 const POLLING_MS = 1000;
 
 export class Shutdown {
@@ -27,8 +27,8 @@ export class Shutdown {
   }
 
   /** Whether the host may be waiting for work by observing or polling. */
-  hasReaders({ feeds, stateReadMs }: JoinedRuntime): boolean {
-    if (stateReadMs > Math.max(this.#signalledMs, monotonicMs() - POLLING_MS)) return true;
+  hasReaders({ feeds, polledMs }: JoinedRuntime): boolean {
+    if (polledMs > Math.max(this.#signalledMs, monotonicMs() - POLLING_MS)) return true;
     return [...feeds].some((feed) => this.#isNew(feed)) || (feeds.size > 0 && this.hasRequests());
   }
 

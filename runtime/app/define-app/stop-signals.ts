@@ -6,6 +6,8 @@
  *     SIGINT during that stop         the apps wind down     it ends at once
  *     SIGHUP from a closed terminal   nothing                as SIGTERM
  *     any other SIGHUP                nothing                it ends at once, as without us
+ *
+ * A host that listens to SIGINT and not to SIGTERM is a script with its own plan for Ctrl-C, such as finishing its queue. Its work continues.
  */
 
 import { constants } from 'node:os';
@@ -50,9 +52,9 @@ export function isShuttingDown(): boolean {
 
 /** May come twice: NestJS removes its listener when it has shut down, and raises the signal again. */
 async function onSignal(signal: StopSignal): Promise<void> {
-  if (process.listenerCount(signal) - passiveListeners() > 1) {
+  if (hostListensTo(signal)) {
     // Servers use SIGHUP for reloads.
-    if (signal !== 'SIGHUP') windDown(signal);
+    if (signal !== 'SIGHUP' && hostListensTo('SIGTERM')) windDown(signal);
     return;
   }
   if (signal === 'SIGHUP') ignoreOutputErrors();
@@ -61,6 +63,10 @@ async function onSignal(signal: StopSignal): Promise<void> {
     await Promise.all(Array.from(listeners, (listener) => listener.stop()));
   }
   raise(signal);
+}
+
+function hostListensTo(signal: StopSignal): boolean {
+  return process.listenerCount(signal) - passiveListeners() > 1;
 }
 
 function windDown(signal: StopSignal): void {

@@ -32,6 +32,8 @@ export const HELD_UP_MS = 2000;
 const POLL_MS = 5;
 /** A stand-in that has handed over leaves the directory alone for this long. */
 const HANDOVER_MS = 1000;
+/** The reads that a caller may repeat until some work is done. A handle's `get`, `list` and `counts` use them too. */
+const POLLS: ReadonlySet<OperationName> = new Set(['stateOf', 'peek', 'states', 'countStates', 'status']);
 
 /** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';
@@ -40,10 +42,10 @@ export type Role = 'guest' | 'owner';
 export class JoinedRuntime extends RemoteRuntime {
   /** Emits the current role, and each change. Completes after `stop`, and never errors. */
   readonly role$: Observable<Role>;
-  /** @internal The subscriptions, and when a key's state was last read: a shutdown serves their callers. Times are elapsed ones. */
+  /** @internal The subscriptions, and the time of the last poll: a shutdown serves their callers. Times are elapsed ones. */
   readonly feeds = new Set<{ readonly name: FeedName | 'events'; readonly openedMs: number }>();
   /** @internal */
-  stateReadMs = Number.NEGATIVE_INFINITY;
+  polledMs = Number.NEGATIVE_INFINITY;
   readonly #role = new BehaviorSubject<Role>('guest');
   readonly #succession: Succession;
   #runtime: Runtime | null = null;
@@ -120,7 +122,7 @@ export class JoinedRuntime extends RemoteRuntime {
     params: ParamsOf<Name>,
     signal?: AbortSignal,
   ): Promise<ResultOf<Name>> {
-    if (name === 'stateOf' || name === 'peek') this.stateReadMs = monotonicMs();
+    if (POLLS.has(name)) this.polledMs = monotonicMs();
     return this.#byEitherName(params, (named) => super.perform(name, named, signal));
   }
 
