@@ -7,6 +7,7 @@ import { isOutcome } from '../../core/kit/errors.ts';
 import { parseConnectString } from '../client/connection/connect-string.ts';
 import { type ClientOptions, ObservableClient, type SessionState, type SessionTicket } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
+import { DEFAULTS } from '../client/options.ts';
 import type { HttpServer } from '../ensemble/admin/http/http-server.ts';
 import { NO_PIPELINES, type PipelinesReport } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
@@ -30,6 +31,7 @@ interface ConnectedEnsembleOptions {
   readonly connectString: string;
   /** Authentication and TLS options for every client. */
   readonly clients: ClientOptions;
+  readonly sessionTimeoutMs: number;
   readonly log: Log;
 }
 
@@ -38,8 +40,10 @@ export class ConnectedEnsemble {
   readonly clientPorts: readonly number[] = [];
   readonly state = NO_REPLICAS;
   readonly connectString: string;
+  /** The timeout that the sessions of locks, elections and groups ask for. */
+  readonly sessionTimeoutMs: number;
   readonly #options: ConnectedEnsembleOptions;
-  /** Its session shows whether the ensemble can be reached. */
+  /** Its session shows whether the ensemble can be reached, and which timeout the servers grant. */
   #client: ObservableClient;
   #disconnectedSinceMs: number | null = null;
   /** Sessions that clients lost in an outage. The servers may still keep them, with their ephemerals. */
@@ -52,6 +56,7 @@ export class ConnectedEnsemble {
 
   constructor(options: ConnectedEnsembleOptions) {
     this.connectString = options.connectString;
+    this.sessionTimeoutMs = options.sessionTimeoutMs;
     this.#options = options;
     this.#client = this.#open();
   }
@@ -90,6 +95,7 @@ export class ConnectedEnsemble {
       signal.throwIfAborted();
       throw (await whyLost(client)) ?? error;
     }
+    this.#warnOfOtherTimeout(client);
     const reportsCommits = client.supports('follow');
     const { chroot } = parseConnectString(this.connectString);
     if (chroot !== '') await this.#createRoot(chroot, signal);
@@ -120,6 +126,13 @@ export class ConnectedEnsemble {
     await Promise.all([this.#client.close(), ...this.#pages.map((server) => server.close())]);
   }
 
+  #warnOfOtherTimeout({ sessionTimeoutMs: grantedMs }: ObservableClient): void {
+    const askedMs = this.sessionTimeoutMs;
+    if (askedMs === DEFAULTS.sessionTimeoutMs || grantedMs === askedMs) return;
+    const fix = 'change minSessionTimeout or maxSessionTimeout on those servers';
+    this.#options.log('warn', `${this.connectString} grants sessions of ${grantedMs} ms, not ${askedMs} ms: ${fix}`);
+  }
+
   async #createRoot(chroot: string, signal: AbortSignal): Promise<void> {
     const servers = this.connectString.replace(/\/.*$/, '');
     const root = lastingClient(() => new ObservableClient(servers, this.#options.clients));
@@ -131,7 +144,7 @@ export class ConnectedEnsemble {
   }
 
   #open(): ObservableClient {
-    const client = this.connect();
+    const client = this.connect({ sessionTimeoutMs: this.sessionTimeoutMs });
     client.onState((state) => this.#onState(client, state));
     this.#onDisconnected();
     return client;
@@ -190,7 +203,9 @@ export class ConnectedEnsemble {
 export async function connectEnsemble(config: EnsembleConfig, log: Log): Promise<ConnectedEnsemble> {
   const clients = await clientOptionsOf(config);
   await requireFreePorts(config);
-  const ensemble = new ConnectedEnsemble({ connectString: config.connect ?? '', clients, log });
+  const { minSessionTimeoutMs, maxSessionTimeoutMs } = config;
+  const sessionTimeoutMs = Math.min(Math.max(DEFAULTS.sessionTimeoutMs, minSessionTimeoutMs), maxSessionTimeoutMs);
+  const ensemble = new ConnectedEnsemble({ connectString: config.connect ?? '', clients, sessionTimeoutMs, log });
   try {
     await ensemble.openPages(config);
     return ensemble;

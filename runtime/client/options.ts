@@ -89,7 +89,7 @@ interface ResolvedOptions extends SessionOptions {
   readonly followsConfig: boolean;
 }
 
-const DEFAULTS = Object.freeze({
+export const DEFAULTS = Object.freeze({
   sessionTimeoutMs: 30_000,
   frameBytesMax: JUTE_MAX_BUFFER,
   requestsMax: 65_536,

@@ -57,6 +57,7 @@ type Key = keyof EnsembleConfig;
 const WITHOUT_REPLICAS: ReadonlySet<string> = new Set<Key>([
   'storeDir',
   ...(['connect', 'connectAuth', 'connectTrusted', 'connectTls', 'name'] as const),
+  ...(['minSessionTimeoutMs', 'maxSessionTimeoutMs'] as const),
   ...(['maxFrameBytes', 'memoryLimitMiB', 'logFormat', 'adminPort', 'adminHost', 'metricsPort', 'ui'] as const),
 ]);
 const CLIENT_TLS: ReadonlySet<string> = new Set<Key>([
@@ -82,6 +83,8 @@ function* connectConflicts(ensemble: EnsembleConfig, originOf: (key: string) => 
       yield { key, expected: 'no such setting with connect, because this process has no replicas', found: 'both' };
     } else if (!ensemble.connectTls) yield { key, expected: 'connectTls as well', found: 'connections without TLS' };
   }
+  // The external servers have their own minimum, which may be below our default.
+  if (originOf('ensemble.minSessionTimeoutMs') !== 'default') yield* sessionConflicts(ensemble);
   const { connectTls, tlsKeyFile, tlsCertFile, tlsKeyStore } = ensemble;
   if (!connectTls) return;
   if ([tlsKeyFile, tlsCertFile, tlsKeyStore].some((file) => file !== null)) yield* keyConflicts(ensemble);
@@ -100,11 +103,15 @@ function* serverConflicts({ replicas, servers }: EnsembleConfig): Iterable<Confl
   }
 }
 
-function* timeConflicts(ensemble: EnsembleConfig): Iterable<Conflict> {
-  const { minSessionTimeoutMs, maxSessionTimeoutMs, heartbeatMs, heartbeatTimeoutMs } = ensemble;
+function* sessionConflicts({ minSessionTimeoutMs, maxSessionTimeoutMs }: EnsembleConfig): Iterable<Conflict> {
   if (minSessionTimeoutMs > maxSessionTimeoutMs) {
     yield { key: 'minSessionTimeoutMs', expected: `no more than maxSessionTimeoutMs (${maxSessionTimeoutMs})` };
   }
+}
+
+function* timeConflicts(ensemble: EnsembleConfig): Iterable<Conflict> {
+  const { heartbeatMs, heartbeatTimeoutMs } = ensemble;
+  yield* sessionConflicts(ensemble);
   if (heartbeatTimeoutMs < 2 * heartbeatMs) {
     yield { key: 'heartbeatTimeoutMs', expected: `at least two heartbeats (${2 * heartbeatMs})` };
   }

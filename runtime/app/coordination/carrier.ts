@@ -20,6 +20,8 @@ export interface SessionSettings {
   /** The path in `ensemble.connect`, or an empty string. */
   readonly chroot: string;
   readonly frameBytesMax: number;
+  /** The timeout to ask an external ensemble for. Our own replicas apply the configured bounds themselves. */
+  readonly sessionTimeoutMs?: number;
 }
 
 /** `data` is in base64. */

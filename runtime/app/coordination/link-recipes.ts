@@ -18,9 +18,9 @@ export function linkRecipes(link: HttpLink, seams: Seams): SessionRecipes {
     async connect(options, signal) {
       const repeat = (): string => '{}';
       const ask = () => link.call<SessionSettings>('runtime.sessions', '{}', { signal, repeat });
-      const { chroot, frameBytesMax } = await afterOlderOwner(ask, seams, signal);
+      const { chroot, frameBytesMax, sessionTimeoutMs } = await afterOlderOwner(ask, seams, signal);
       const carried = { openTransport, followsConfig: false };
-      return new ObservableClient(CARRIED_SERVER + chroot, { frameBytesMax, ...options, ...carried });
+      return new ObservableClient(CARRIED_SERVER + chroot, { frameBytesMax, sessionTimeoutMs, ...options, ...carried });
     },
     leaveBehind: dataDir === null ? undefined : (ticket) => void new DeadSessions(dataDir).add(ticket),
     log: seams.log,

@@ -43,7 +43,7 @@ export class Relay {
       this.#open = (listener) => openReplica(ensemble, turn++, listener);
     } else {
       const { servers, chroot, frameBytesMax, openTransport } = externalOf(ensemble);
-      this.settings = { chroot, frameBytesMax };
+      this.settings = { chroot, frameBytesMax, sessionTimeoutMs: ensemble.sessionTimeoutMs };
       this.#login = ensemble.clientOptions;
       this.#open = (listener) => openTransport(inTurn(servers, turn++), listener);
     }

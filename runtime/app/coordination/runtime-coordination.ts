@@ -49,7 +49,7 @@ export class RuntimeCoordination {
 
   #connect(options: ClientOptions): ObservableClient {
     if (this.#parts.hasEnded()) throw new RuntimeConnectionError('CLOSED', 'the runtime has stopped');
-    const client = this.#parts.connect(options);
+    const client = this.#parts.connect({ sessionTimeoutMs: this.relay.settings.sessionTimeoutMs, ...options });
     let takeBack: (() => void) | undefined;
     client.onState((state) => {
       if (state === 'connected' && client.session !== null) takeBack = this.#deadSessions?.add(client.session);

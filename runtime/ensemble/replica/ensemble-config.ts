@@ -200,9 +200,9 @@ export const TIME_SETTINGS = {
 const sessionTimeout = () => derived(number({ min: 1, max: INT_MAX, whole: true }));
 
 export const SESSION_SETTINGS = {
-  /** Minimum session timeout. Default: 2 ticks. */
+  /** Minimum session timeout. With `connect`, it applies to locks, leaders and members. Default: 2 ticks. */
   minSessionTimeoutMs: zoo('minSessionTimeout', sessionTimeout(), { read: numberUnlessNegative }),
-  /** Maximum session timeout. Default: 20 ticks. */
+  /** Maximum session timeout. With `connect`, it applies to locks, leaders and members. Default: 20 ticks. */
   maxSessionTimeoutMs: zoo('maxSessionTimeout', sessionTimeout(), { read: numberUnlessNegative }),
   /**
    * Source of the passwords with which clients reconnect to their sessions. `secret`: a secret in the data directory.
