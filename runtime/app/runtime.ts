@@ -712,7 +712,7 @@ export class Runtime extends CoordinatedOperations {
       await this.eventLog();
       this.#backup.begin(() => this.momentKeeper());
     }
-    const znodes = clientZnodes(() => this.#clientForCommits());
+    const znodes = clientZnodes(() => this.#clientForCommits(), this.#log);
     this.#onClaim = begin.onClaim;
     this.#hasWorkersData =
       begin.onClaim !== undefined && (await hasStoredPipelines(znodes, this.#log, this.#ending.signal));

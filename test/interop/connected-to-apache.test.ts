@@ -57,7 +57,8 @@ const MEETING = /^\/threadkeeper\/(calls|erasing|generators|paused|processes)\b|
 
 /** Path and data of everything, without what differs from one run to the next: marks of transactions, and times. */
 async function contentOf(client: Client, path = '/'): Promise<readonly string[]> {
-  if (MEETING.test(path)) return [];
+  // The texts that a handler has replaced depend on how its commits were batched.
+  if (MEETING.test(path) || path === '/threadkeeper/last-good') return [];
   const [{ data }, { children }] = await Promise.all([client.getData(path), client.getChildren(path)]);
   const text = (data?.toString() ?? '').replace(/\{"run":"[^"]*","commit":\d+\}|"time":"[^"]*"/, '');
   const below = children.filter((name) => path !== '/' || name !== 'zookeeper').toSorted();

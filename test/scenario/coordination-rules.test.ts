@@ -79,6 +79,19 @@ t('an invalid value is logged once, readers keep the last good one, and no funct
   assert.is(topology.lines.filter((line) => line.includes('znode /flags/sale has an invalid value')).length, 1);
 });
 
+t('the next topology gets the last good value too, until the znode is deleted', async () => {
+  const znodes = new MapZnodes();
+  await (await open({ znodes })).set(sale, { percent: 10 });
+  znodes.put(sale.path, '{');
+  const next = await open({ znodes });
+  assert.equal(await next.get(sale), { percent: 10 });
+  await next.set(sale, { percent: 20 });
+  await next.get(sale);
+  znodes.remove(sale.path);
+  znodes.put(sale.path, '{');
+  assert.equal(await next.get(sale), { percent: 0 });
+});
+
 t('a function is called again if another writer was faster', async () => {
   const topology = await open({ znodes: { '/count': '1' } });
   const seen: (string | null)[] = [];

@@ -372,6 +372,18 @@ t('status shows an invalid value that only a guest reads, also after a takeover,
   assert.equal(seen, [{ percent: 0 }, { percent: 10 }]);
 });
 
+t('the next process and its threads start with the last good value', async () => {
+  const ensemble = { ...BASE, dataDir: newDataDir() };
+  const { runtime: first } = await started(ensemble);
+  const value = await first.set(sale, { percent: 20 });
+  await first.set(sale.path, '{"percent": 30,}');
+  await first.stop();
+  const pipelines = [{ name: 'flags', topic: 'flags', handler: { use: FLAG_READER, threads: 1 } }];
+  const { runtime } = await started(ensemble, { pipelines });
+  const ask = (type: string) => runtime.request('flags', { type, partitionkey: 'a' });
+  assert.equal([await ask('seen'), await ask('get'), await runtime.get(sale)], [{ typed: value }, value, value]);
+});
+
 for (const threads of [0, 2]) {
   t(`with ${threads} threads, a handler starts and runs with a mistyped flag, and gets the corrected one`, async () => {
     const pipelines = [{ name: 'flags', topic: 'flags', handler: { use: FLAG_READER, threads } }];

@@ -50,7 +50,7 @@ export class AppZnodes {
   }
 
   watch(znode: ZnodeDefinition): Observable<unknown> {
-    return this.#values.watch(znode, this.#served(znode.path));
+    return this.#values.watch(znode, this.#served(znode.path), this.#calls.seams.clock);
   }
 
   states(path: string): Observable<ZnodeState> {
@@ -74,7 +74,7 @@ export class AppZnodes {
     encoding.catch(() => {});
     return this.#writes.run(path, async () => {
       const { text, value } = await encoding;
-      await this.#perform('setZnode', { path, text });
+      await this.#write(znode, { path, text });
       return value;
     });
   }
@@ -84,9 +84,19 @@ export class AppZnodes {
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const state = await this.#read(path);
       const { text, value } = await encode(znode, await change(await currentOf(znode, state)));
-      if (await this.#perform('setZnode', { path, text, version: state.stat?.version ?? -1 })) return value;
+      if (await this.#write(znode, { path, text, version: state.stat?.version ?? -1 })) return value;
     }
     throw new Error(`znode ${path} was not set: other writers were faster ${CONFLICTS_MAX} times in a row`);
+  }
+
+  async #write(znode: string | ZnodeDefinition, write: ParamsOf<'setZnode'>): Promise<boolean> {
+    try {
+      if (typeof znode !== 'string') return await this.#calls.perform('setTypedZnode', write);
+    } catch (error) {
+      // During a deploy, the owner may know only `setZnode`.
+      if (!isOfOlderOwner(error)) throw error;
+    }
+    return await this.#perform('setZnode', write);
   }
 
   async #read(path: string): Promise<ServedState> {

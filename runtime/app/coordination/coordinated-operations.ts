@@ -9,6 +9,7 @@ import type { ZnodeState } from '../../client/watches/observe.ts';
 import { namedLog } from '../../events/shared/pipeline-log.ts';
 import { withSafeSubscribers } from '../../events/shared/safe-subscribers.ts';
 import { pipelineSeams, type Seams, systemTimer } from '../../events/shared/seams.ts';
+import { isReserved } from '../../events/shared/znodes.ts';
 import { createLog } from '../../kit/logger.ts';
 import { observeLater } from '../../kit/observe-later.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
@@ -27,7 +28,6 @@ export interface LockWaitOptions {
 }
 
 const TIMEOUT_MAX_MS = 2 ** 31 - 1;
-const RESERVED = /^\/(?:threadkeeper|zookeeper)(?:\/|$)/;
 
 export abstract class CoordinatedOperations extends Operations {
   /** @internal */
@@ -218,5 +218,5 @@ export class LazyCoordinator {
 }
 
 function checkOwnPath(path: string): void {
-  if (RESERVED.test(checkPath(path))) throw new RangeError(`znode ${path} is reserved: choose a path of your own`);
+  if (isReserved(checkPath(path))) throw new RangeError(`znode ${path} is reserved: choose a path of your own`);
 }

@@ -34,7 +34,7 @@ export class RuntimeCoordination {
     this.#parts = parts;
     this.#deadSessions = hasDirectory ? new DeadSessions(ensemble.config.dataDir) : null;
     if (!parts.hasEnded()) this.#deadSessions?.end((session) => connect({ session }));
-    this.znodes = new ZnodeHost(clientStore(ownClient), log);
+    this.znodes = new ZnodeHost(clientStore(ownClient, log), log);
     this.relay = new Relay(ensemble, this.#deadSessions);
   }
 

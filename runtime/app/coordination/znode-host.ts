@@ -33,6 +33,8 @@ export interface ZnodeWrite {
   readonly text: string;
   /** The expected version, or -1 if the znode must be missing. Default: any. */
   readonly version?: number | undefined;
+  /** Whether a schema has accepted the text. */
+  readonly isTyped?: boolean;
 }
 
 /** A znode's state as JSON. */
@@ -47,13 +49,13 @@ export interface SentZnode {
 
 export class ZnodeHost implements ZnodeSource {
   readonly store: ZnodeStore;
-  readonly #log: PluginLog;
+  readonly log: PluginLog;
   readonly #server = randomUUID();
   readonly #reports = new Map<string, { readonly problem: string; readonly stat: Stat }>();
 
   constructor(store: ZnodeStore, log: PluginLog) {
     this.store = store;
-    this.#log = log;
+    this.log = log;
   }
 
   read(path: string): Promise<ZnodeState> {
@@ -73,7 +75,7 @@ export class ZnodeHost implements ZnodeSource {
     const { stat } = await this.store.read(path);
     const isCurrent = stat?.version === version;
     if (isCurrent && isSameWrite(this.#reports.get(path)?.stat, stat)) return;
-    this.#log.warn(describeInvalid({ path, problem }));
+    this.log.warn(describeInvalid({ path, problem }));
     if (!isCurrent) return;
     const [oldest] = this.#reports.keys();
     if (oldest !== undefined && this.#reports.size >= REPORTS_MAX) this.#reports.delete(oldest);

@@ -23,6 +23,7 @@ const key = text();
 const query = maybe(json());
 const path = znodePath();
 const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
+const znodeWrite = { path, text: textLike({ expected: 'a string', pattern: /^/ }), version: maybe(version) };
 export const page = {
   prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
   after: optional(text()),
@@ -198,10 +199,16 @@ const operations = {
   getZnode: read({ path }, async ({ path }, host, signal) => (await host.znodeHost()).readJson(path, signal)),
 
   /** Responds with false if the version does not match. */
-  setZnode: change(
-    { path, text: textLike({ expected: 'a string', pattern: /^/ }), version: maybe(version) },
-    { inStop: 'runs', run: async (write, host, signal) => await (await host.znodeHost()).store.write(write, signal) },
-  ),
+  setZnode: change(znodeWrite, {
+    inStop: 'runs',
+    run: async (write, host, signal) => await (await host.znodeHost()).store.write(write, signal),
+  }),
+
+  /** Like `setZnode`, for a text that a schema has accepted. */
+  setTypedZnode: change(znodeWrite, {
+    inStop: 'runs',
+    run: async (write, host, signal) => await (await host.znodeHost()).store.write({ ...write, isTyped: true }, signal),
+  }),
 
   /** A reader's schema has refused this version. */
   reportZnode: change(

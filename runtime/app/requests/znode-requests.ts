@@ -8,9 +8,9 @@ import { isOutcome } from '../../../core/kit/errors.ts';
 import { type Field, flag, list, number, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
 import type { ObservableClient } from '../../client/index.ts';
 import { childOf, nameOf } from '../../client/requests/path.ts';
-import { deleteSubtree } from '../../client/requests/subtree.ts';
 import type { PastView } from '../../client/watches/past.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
+import type { ValueWriter } from '../../events/shared/values/value-writer.ts';
 import { shownZnodeData } from '../live-config/config-history.ts';
 import { count } from '../operations/param-fields.ts';
 import type { Runtime } from '../runtime.ts';
@@ -85,7 +85,7 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
     'change',
     { path, ...DATA, version },
     async ({ path: written, version: seen, ...data }, { host }) =>
-      JSON_SHAPES.stat(await clientOf(host).setData(written, bytesOf(data), { version: seen })),
+      JSON_SHAPES.stat(await (await writerOf(host)).setData(written, bytesOf(data), { version: seen })),
   ),
   'znodes.acl': answered('change', { path, acl: list(aclEntry), version }, async (params, { host }) =>
     JSON_SHAPES.stat(await clientOf(host).setAcl(params.path, params.acl, { version: params.version })),
@@ -125,6 +125,12 @@ function clientOf(host: Runtime): ObservableClient {
   const client = host.client({ frameBytesMax: FRAME_BYTES_MAX });
   clients.set(host, client);
   return client;
+}
+
+async function writerOf(host: Runtime): Promise<ValueWriter> {
+  const { ValueWriter } = await import('../../events/shared/values/value-writer.ts');
+  const { log } = await host.znodeHost();
+  return new ValueWriter(clientOf(host), { warn: (line) => log.warn(line) });
 }
 
 interface ZnodeAtTime {
@@ -203,9 +209,9 @@ interface Deletion {
 }
 
 async function deleteZnode(host: Runtime, { path, version, recursive }: Deletion): Promise<JsonObject> {
-  const client = clientOf(host);
-  if (recursive) return { path, deleted: await deleteSubtree(client, path) };
-  await client.delete(path, { version });
+  const writer = await writerOf(host);
+  if (recursive) return { path, deleted: await writer.deleteSubtree(path) };
+  await writer.delete(path, { version });
   return { path, deleted: 1 };
 }
 

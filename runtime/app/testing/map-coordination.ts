@@ -8,18 +8,22 @@ import type { WatchedZnode } from '../../../core/hooks/tree-access.ts';
 import { NO_SESSION } from '../../../core/kit/ids.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { ZnodeState } from '../../client/watches/observe.ts';
+import { type KeptText, readableText, recordOf, subjectOf } from '../../events/shared/values/kept-texts.ts';
 import { raceAbort, untilAborted } from '../../kit/race-abort.ts';
 import { BehaviorSubject, map } from '../../kit/rxjs.ts';
 import type { Group, Line, Recipes, Turn } from '../coordination/recipes.ts';
 import type { ZnodeStore } from '../coordination/znode-host.ts';
+import { historyOf, type MapHistory } from './map-history.ts';
 import type { MapZnodes } from './map-znodes.ts';
 
 export function mapStore(znodes: MapZnodes): ZnodeStore {
+  const history = historyOf(znodes);
   const store: ZnodeStore = {
     async read(path) {
-      const found = await znodes.read(path);
+      const subject = subjectOf(path);
+      const found = subject === null ? await znodes.read(path) : recordFrom(history, subject);
       if (found === null) return { type: 'absent', path, data: null, stat: null };
-      return withStat({ type: 'present', path, data: Buffer.from(found.data), stat: found });
+      return withStat({ type: 'present', path, data: Buffer.from(found.data), stat: found }, history);
     },
     async write({ path, text, version }) {
       const ops = znodes.setOrCreate(path, Buffer.from(text));
@@ -28,18 +32,29 @@ export function mapStore(znodes: MapZnodes): ZnodeStore {
       if ((await znodes.commit(ops)) === 'committed') return true;
       return version === undefined && (await store.write({ path, text }));
     },
-    watch: (path) => znodes.watch(path).pipe(map(withStat)),
+    watch: (path) => znodes.watch(path).pipe(map((znode) => withStat(znode, history))),
   };
   return store;
 }
 
-/** The map keeps only versions. So `mzxid` is a number that changes with the data, and the other fields are 0. */
-function withStat(znode: WatchedZnode): ZnodeState {
+/** The history has the earlier texts of a znode, so the map stores no records that a test would find among its paths. */
+function recordFrom(history: MapHistory, path: string): { readonly data: string; readonly version: number } {
+  const texts = history.lifeOf(path).flatMap(({ data, version }): KeptText[] => {
+    const text = readableText(data);
+    return text === null || version === null ? [] : [{ version, kind: 'replaced', text }];
+  });
+  // With this version, the record is never older than its znode.
+  return { data: recordOf(texts.reverse()), version: history.zxid };
+}
+
+/** `czxid` changes with each creation, and `mzxid` with the data. The fields that the map does not know are 0. */
+function withStat(znode: WatchedZnode, history: MapHistory): ZnodeState {
   if (znode.type === 'absent') return znode;
   const { version } = znode.stat;
   const dataLength = znode.data?.length ?? 0;
-  const unknown = { czxid: 0, pzxid: 0, ctime: 0, mtime: 0, cversion: 0, aversion: 0, numChildren: 0 };
-  const stat: Stat = { ...unknown, mzxid: version + 1, version, dataLength, ephemeralOwner: NO_SESSION };
+  const unknown = { pzxid: 0, ctime: 0, mtime: 0, cversion: 0, aversion: 0, numChildren: 0 };
+  const czxid = history.czxids.get(znode.path) ?? 0;
+  const stat: Stat = { ...unknown, czxid, mzxid: version + 1, version, dataLength, ephemeralOwner: NO_SESSION };
   return { ...znode, stat };
 }
 

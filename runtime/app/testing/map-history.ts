@@ -21,7 +21,8 @@ export class MapHistory {
   zxid = 0;
   /** The time of commits. A topology sets its own clock. */
   now = (): number => 0;
-  /** By path: the last commit that wrote the znode, and the last that changed its list of children. */
+  /** By path: the commit that created the znode, the last that wrote it, and the last that changed its list of children. */
+  readonly czxids = new Map<string, number>();
   readonly mzxids = new Map<string, number>();
   readonly pzxids = new Map<string, number>();
   readonly listeners = new Set<() => void>();
@@ -33,14 +34,22 @@ export class MapHistory {
     this.zxid += 1;
     const { zxid } = this;
     for (const { type, path } of changes) {
-      if (type === 'deleted') for (const zxids of [this.mzxids, this.pzxids]) zxids.delete(path);
+      if (type === 'deleted') for (const zxids of [this.czxids, this.mzxids, this.pzxids]) zxids.delete(path);
       else this.mzxids.set(path, zxid);
-      if (type === 'created') this.pzxids.set(path, zxid);
+      if (type === 'created') for (const zxids of [this.czxids, this.pzxids]) zxids.set(path, zxid);
       if (type !== 'changed') this.pzxids.set(parentOf(path), zxid);
     }
     this.#commits.push({ zxid, timeMs: this.now(), changes });
     if (this.#commits.size > COMMITS_MAX) this.#commits.shift();
     for (const listener of this.listeners) listener();
+  }
+
+  /** The remembered changes of a znode, from its last creation on. */
+  lifeOf(path: string): readonly TreeChange[] {
+    const createdZxid = this.czxids.get(path);
+    if (createdZxid === undefined) return [];
+    const commits = this.after(Math.max(createdZxid - 1, this.zxid - this.#commits.size), path);
+    return commits.flatMap(({ changes }) => changes.filter((change) => change.path === path));
   }
 
   /** @throws CompactedError if some are forgotten */

@@ -25,10 +25,12 @@ interface Write {
   /** ACL of created znodes. */
   readonly acl: readonly Acl[] | undefined;
   readonly signal: AbortSignal | undefined;
+  /** Sends the write. Default: the client. */
+  readonly writer?: Pick<Client, 'setData' | 'multi'>;
 }
 
 const NO_ZNODE = -1;
-const RECEIPT = '_receipt_';
+export const RECEIPT = '_receipt_';
 
 /**
  * @returns the new version
@@ -57,16 +59,20 @@ export async function removeReceipts(client: Client, path: string): Promise<bool
 }
 
 /** Does no harm if it is applied twice. */
-async function overwrite(client: Client, { path, data, signal }: Write): Promise<number> {
-  return (await persist(client, () => client.setData(path, data, { signal }), signal)).version;
+async function overwrite(client: Client, { path, data, signal, writer = client }: Write): Promise<number> {
+  return (await persist(client, () => writer.setData(path, data, { signal }), signal)).version;
 }
 
-async function writeVersion(client: Client, { path, data, acl, signal }: Write, version: number): Promise<number> {
+async function writeVersion(
+  client: Client,
+  { path, data, acl, signal, writer = client }: Write,
+  version: number,
+): Promise<number> {
   const receipt = childOf(path, RECEIPT + makeGuid(client.clock));
   const change: TransactionOp =
     version === NO_ZNODE ? { type: 'create', path, data, acl } : { type: 'setData', path, data, version };
   const send = async (): Promise<number> => {
-    await client.multi([change, { type: 'create', path: receipt, mode: 'ephemeral', acl }], { signal });
+    await writer.multi([change, { type: 'create', path: receipt, mode: 'ephemeral', acl }], { signal });
     return version + 1;
   };
   const find = async (): Promise<number | null> => {

@@ -17,6 +17,8 @@ import { childOf } from '../requests/path.ts';
 import { unlessAbsent } from '../requests/unless-absent.ts';
 import { isClosing } from '../session/session-states.ts';
 import type { WatchListener } from '../watches/watches.ts';
+import { RECEIPT } from './compare-and-set.ts';
+import { ANCHOR } from './containers.ts';
 import { Latest } from './latest.ts';
 import { persist } from './persist.ts';
 import { PersistentNode } from './persistent-node.ts';
@@ -202,10 +204,15 @@ async function readMembers(client: Client, path: string, { watch, signal }: Memb
 async function readIds(client: Client, path: string, { watch, signal }: MembersRead): Promise<readonly string[]> {
   for (;;) {
     const found = await unlessAbsent(persist(client, () => client.getChildren(path, { watch, signal }), signal));
-    if (found !== null) return found.children.toSorted();
+    if (found !== null) return found.children.filter(isMember).toSorted();
     // There was no member yet, or the container was removed after the last one.
     if ((await persist(client, () => client.exists(path, { watch, signal }), signal)) === null) return [];
   }
+}
+
+/** A value at the group's own path brings other children. */
+function isMember(name: string): boolean {
+  return name !== ANCHOR && !name.startsWith(RECEIPT);
 }
 
 /** null if the member has left since the ids were read. */

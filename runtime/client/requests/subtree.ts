@@ -50,11 +50,16 @@ export function listPaths(subtree: Subtree, root: string): string[] {
 /** Deletes a znode and everything below it, `batch` requests at a time. @returns the number of deleted znodes */
 export async function deleteSubtree(client: Client, root: string, batch: number = WINDOW): Promise<number> {
   const paths = listPaths(await readSubtree(client, root), root).reverse();
+  await deletePaths(client, paths, batch);
+  return paths.length;
+}
+
+/** Deletes those that exist, in this order. */
+export async function deletePaths(client: Client, paths: readonly string[], batch: number): Promise<void> {
   for (let at = 0; at < paths.length; at += batch) {
     // Requests of a session are processed in order, so children are deleted before their parents.
     await Promise.all(paths.slice(at, at + batch).map((path) => unlessAbsent(client.delete(path))));
   }
-  return paths.length;
 }
 
 interface SubtreeRead {

@@ -11,19 +11,25 @@ import type { Client } from '../../client/client.ts';
 import { lastingClient } from '../../client/lasting-client.ts';
 import type { ReadResult } from '../../client/requests/replies.ts';
 import type { TransactionOp } from '../../client/requests/transaction.ts';
+import type { Log } from '../../kit/logger.ts';
 import { retry } from '../../kit/retry.ts';
 import type { ZnodesWithChildren } from './event-znodes.ts';
 import { SYSTEM_SEAMS } from './seams.ts';
-import { parentsOf, type ZnodeValue } from './znodes.ts';
+import { isReserved, parentsOf, type ZnodeValue } from './znodes.ts';
 
 const NO_DATA = new Uint8Array(0);
 const CONFLICTS = ['BAD_VERSION', 'NODE_EXISTS', 'NO_NODE'] as const;
 
-type ZnodesClient = Pick<Client, 'getData' | 'multiRead' | 'getChildren' | 'multi' | 'state' | 'sync'>;
-
-/** @param connect  makes a client with a new session. The caller closes the clients */
-export function clientZnodes(connect: () => ZnodesClient): ZnodesWithChildren {
+/**
+ * @param connect  makes a client with a new session. The caller closes the clients
+ * @param log  needed only for commits that change the user's znodes
+ */
+export function clientZnodes(connect: () => Client, log?: Log): ZnodesWithChildren {
   const client = lastingClient(connect);
+  const valueWriter = async () => {
+    const { ValueWriter } = await import('./values/value-writer.ts');
+    return new ValueWriter(client(), { warn: (text) => log?.('warn', text) });
+  };
   return {
     async read(path) {
       try {
@@ -48,7 +54,9 @@ export function clientZnodes(connect: () => ZnodesClient): ZnodesWithChildren {
     },
     async commit(ops) {
       try {
-        await client().multi(ops.map(toTransactionOp));
+        // Most commits change only the runtime's own znodes.
+        const writer = ops.every(({ path }) => isReserved(path)) ? client() : await valueWriter();
+        await writer.multi(ops.map(toTransactionOp));
         return 'committed';
       } catch (error) {
         if (isOutcome(error, ...CONFLICTS)) return 'conflict';

@@ -2,6 +2,7 @@
 
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import type { Data } from '../../client/requests/data.ts';
 import { type Repeat, writeOnce } from '../../client/requests/exactly-once.ts';
 import { type RetryTime, retry } from '../../kit/retry.ts';
 
@@ -49,6 +50,18 @@ export async function commitOnce(
     if (isOutcome(error, 'BAD_VERSION')) return 'conflict';
     throw error;
   }
+}
+
+/** What the operations take on the wire, with more than enough for what surrounds path and data. */
+export function requestBytes(ops: readonly { readonly path: string; readonly data?: Data | undefined }[]): number {
+  let bytes = 128;
+  for (const { path, data } of ops) bytes += 64 + Buffer.byteLength(path) + Buffer.byteLength(data ?? '');
+  return bytes;
+}
+
+/** Whether the znode belongs to the runtime or to the ensemble. */
+export function isReserved(path: string): boolean {
+  return /^\/(?:threadkeeper|zookeeper)(?:\/|$)/.test(path);
 }
 
 /** The paths above a znode, from the top: `/a/b/c` has `/a` and `/a/b`. */

@@ -1,11 +1,15 @@
 /** Commands that change znodes: create, set, delete, deleteall, sync. */
 
-import { EnsembleError } from '../../../../../core/kit/errors.ts';
+import { EnsembleError, isOutcome } from '../../../../../core/kit/errors.ts';
+import type { Client } from '../../../../client/client.ts';
 import type { CreateMode } from '../../../../client/requests/create-request.ts';
 import { deleteSubtree } from '../../../../client/requests/subtree.ts';
+import { ValueWriter } from '../../../../events/shared/values/value-writer.ts';
+import { CARRIED_SERVER } from '../../../coordination/carrier.ts';
 import { parseAcl } from '../acl-text.ts';
 import {
   type Command,
+  type CommandContext,
   type CommandTable,
   operand,
   type ParsedArguments,
@@ -66,8 +70,8 @@ const set: Command = {
     const text = operand(args, 1);
     const data = args.has('b') ? parseBase64(text) : text;
     const version = parseVersion(args);
-    const client = await context.client();
-    const stat = await client.setData(path, data, { version });
+    const writer = await writerOf(context);
+    const stat = await writer.setData(path, data, { version });
     return {
       text: () => (args.has('s') ? [formatStat(stat)] : []),
       json: (shapes) => ({ path, stat: shapes.stat(stat) }),
@@ -89,8 +93,8 @@ const remove: Command = {
       context.warn("'delete path [version]' has been deprecated. Please use 'delete [-v version] path' instead.");
     }
     const version = parseVersion(args);
-    const client = await context.client();
-    await client.delete(path, { version });
+    const writer = await writerOf(context);
+    await writer.delete(path, { version });
     return { text: () => [], json: () => ({ path }) };
   },
 };
@@ -108,8 +112,10 @@ const deleteall: Command = {
     const batch = parseNumber(args.value('b') ?? '1000', '-b argument must be an int value');
     if (batch < 1) throw usageError('-b takes a number of at least 1');
     if (path === '/') throw new CommandError('deleteall / would delete the whole tree: name subtrees instead');
-    const client = await context.client();
-    const deleted = await deleteSubtree(client, path, batch);
+    const writer = await writerOf(context);
+    const deleted = await (writer instanceof ValueWriter
+      ? writer.deleteSubtree(path, batch)
+      : deleteSubtree(writer, path, batch));
     return { text: () => [], json: () => ({ path, deleted }) };
   },
 };
@@ -131,6 +137,18 @@ const sync: Command = {
 };
 
 export const WRITE_COMMANDS: CommandTable = { create, set, delete: remove, deleteall, sync };
+
+/** On an ensemble that no app uses, the commands write nothing more than zkCli does. */
+async function writerOf(context: CommandContext): Promise<ValueWriter | Client> {
+  const client = await context.client();
+  // Newer servers refuse to show a znode that is closed to this client.
+  const root = await client.exists('/threadkeeper').catch((error: unknown) => {
+    if (!isOutcome(error, 'NO_AUTH')) throw error;
+    return 'closed';
+  });
+  const hasApp = root !== null || client.server?.startsWith(CARRIED_SERVER) === true;
+  return hasApp ? new ValueWriter(client, { warn: (text) => context.warn(text) }) : client;
+}
 
 function parseMode(args: ParsedArguments): { readonly mode: CreateMode; readonly ttlMs?: number } {
   const isSequential = args.has('s');

@@ -12,7 +12,7 @@ import type { TransactionPart } from '../../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../../core/kit/errors.ts';
 import { pauseAfter, retry } from '../../../../kit/retry.ts';
 import type { Seams } from '../../../shared/seams.ts';
-import { commitOnce, type Znodes } from '../../../shared/znodes.ts';
+import { commitOnce, requestBytes, type Znodes } from '../../../shared/znodes.ts';
 import { type Change, pathsOf, planOps } from './effect-plan.ts';
 import { joinOps } from './transaction.ts';
 import type { ZnodeCache } from './znode-cache.ts';
@@ -121,11 +121,4 @@ export function patienceOf({ seams, signal }: TransactionGround) {
     hasWarned = true;
   };
   return <Result>(call: () => Promise<Result>): Promise<Result> => retry(call, { time: seams, signal, onFailure });
-}
-
-/** What the operations take on the wire, with more than enough for what surrounds path and data. */
-function requestBytes(ops: readonly ZnodeOp[]): number {
-  let bytes = 128;
-  for (const op of ops) bytes += 64 + Buffer.byteLength(op.path) + ('data' in op ? op.data.length : 0);
-  return bytes;
 }

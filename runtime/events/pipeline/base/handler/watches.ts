@@ -90,7 +90,9 @@ export class HandlerWatches {
   #watchSafely(znode: string | ZnodeDefinition): Observable<unknown> {
     const isTyped = typeof znode === 'object' && znode !== null;
     const path = isTyped ? pathOf(znode) : znode;
-    const items = this.#lasting<unknown>(path, (states) => (isTyped ? this.#values.watch(znode, states) : states));
+    const items = this.#lasting<unknown>(path, (states) =>
+      isTyped ? this.#values.watch(znode, states, this.#clock) : states,
+    );
     return withSafeSubscribers(items, { path, log: this.#log, clock: this.#clock });
   }
 
