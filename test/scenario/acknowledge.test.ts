@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type App, type AppOptions, defineApp, joinRuntime } from 'threadkeeper';
 import { defineGenerator, defineHandler, defineZnode } from 'threadkeeper/plugin';
-import { defineJob, runsOf } from 'threadkeeper/workflow';
+import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -12,7 +12,7 @@ import { failure, MOCK_ENV, MockBucket, type MockRequest } from '../support/mock
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/acknowledge', { timeoutMs: 120_000 });
+const t = suite('scenario/acknowledge', { timeoutMs: 240_000 });
 const ADD = { type: 'add', partitionkey: 'ada' };
 const HOUR_MS = 3_600_000;
 const apps: Pick<App, 'stop'>[] = [];
@@ -275,5 +275,47 @@ t('a standby does not replace a worker whose writes the bucket has failed for lo
   assert.is(await worker.request('count', ADD), 2);
   assert.not.ok(existsSync(join(directory.path, 'standby/data/events')));
 });
+
+t(
+  'in every role, a start and an event that the backup has missed can be repeated, wait for it, and count once',
+  async () => {
+    const charged: unknown[] = [];
+    const charge = defineJob({ name: 'charge', run: ({ data }) => void charged.push(data) });
+    const loan = defineWorkflow({ name: 'loan', version: 1, run: (_, { waitFor }) => waitFor('closed') });
+    const handlers = [charge, loan];
+    const [port = 0] = await findFreePorts(1);
+    const ensemble = { ui: { port, password: 'secret' } };
+    const worker = appOn('worker', { handlers, ensemble });
+    await runsOf(worker, loan).start(null, { key: 'ada' });
+    const guest = appOn('worker', { handlers, ensemble, pipelines: false });
+    const remote = appOn('web', { handlers, remote: { url: `http://127.0.0.1:${port}`, password: 'secret' } });
+    const roles = Object.entries({ worker, guest, remote });
+    for (const [role, app] of roles) {
+      await runsOf(app, loan).send('ada', 'noted', {
+        [role]: { worker: new Map(), guest: new Set(), remote: /a/ }[role],
+      });
+      assert.match(logged, `topic loan loses data of its noted events: data.${role}`);
+    }
+
+    fails = isMoment;
+    const failedCalls = roles.map(async ([role, app]) => {
+      const calls = [runsOf(app, charge).start(role), runsOf(app, loan).send('ada', 'paid', role)];
+      const [start, send] = await Promise.all(calls.map((call) => call.catch((error) => error)));
+      return { role, start, send };
+    });
+    // One process repeats the calls of all three.
+    for (const { role, start, send } of await Promise.all(failedCalls)) {
+      assert.equal([start.code, send.code], ['NOT_BACKED_UP', 'NOT_BACKED_UP']);
+      await heldBack(worker, 'start', () => runsOf(guest, charge).start(role, { key: start.key, id: start.id }));
+      await heldBack(worker, 'send', () => runsOf(guest, loan).send(send.key, 'paid', role, { id: send.id }));
+      await runsOf(remote, charge).result(start.key, { id: start.id });
+      await runsOf(remote, charge).result(start.key);
+    }
+    await worker.catchUp('loan');
+    const { early = [] } = (await runsOf(worker, loan).get('ada')) ?? {};
+    const paid = early.filter(({ event }) => event.type === 'paid').map(({ event }) => event.data);
+    for (const effects of [charged, paid]) assert.equal(effects.sort(), ['guest', 'remote', 'worker']);
+  },
+);
 
 t.run();
