@@ -5,7 +5,7 @@ import { asksToWait, contextOf, isTriedAgain, marked, taskOf } from '../runs/att
 import type { StepContext, WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
-import { asStored, check, copyOf, readOutput } from '../runs/values.ts';
+import { asTaskResult, check, copyOf, readOutput } from '../runs/values.ts';
 import { logOf } from '../runs/warnings.ts';
 import type { TaskResult } from './inputs.ts';
 import { readValue } from './large-values.ts';
@@ -53,7 +53,7 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
   try {
     const run = () => definition.run(event, { ...call, key, log: logOf(key, context.log) });
     const value = await scopes.run({ warn, inside: 'the job' }, async () => await run());
-    return { runId, value: asStored(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
+    return { runId, value: asTaskResult(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
   } catch (error) {
     const { usesAttempt, retryAfterMs } = propertiesOf(error);
     if (usesAttempt !== false || typeof retryAfterMs !== 'number') throw failure(attempt, 'run', error);

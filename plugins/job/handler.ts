@@ -20,12 +20,13 @@ import type { WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
 import { dropOutcomes, keepOutcome, lostOutcome, OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
 import { isOwned } from '../runs/owner.ts';
+import { copyOfParsed } from '../runs/plain-json.ts';
 import { catchRejections } from '../runs/scope.ts';
-import { check, copyOf, writeOutput } from '../runs/values.ts';
+import { check, writeOutput } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
 import { apply, needsStage } from './apply.ts';
 import { callOnFailure, callRun, type JobDefinition } from './attempt.ts';
-import { commandOf, type Input, ifOpenIn, type OutcomeInput, startOf, type TaskData } from './inputs.ts';
+import { commandOf, dataOf, type Input, ifOpenIn, type OutcomeInput, startOf, type TaskData } from './inputs.ts';
 import { moveLargeValues } from './large-values.ts';
 import { load, loadNow } from './load.ts';
 import { awaitEnd, noteOwner, tellParent } from './parent.ts';
@@ -33,6 +34,7 @@ import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, labelsOf, TASKS, timersOf } from './record.ts';
 import { answerAskers, outcomeOf, outcomeOfJob, repliesToCallers, replyOf } from './replies.ts';
 import { originalOf } from './starts.ts';
+import { storedOf } from './stored.ts';
 import type { Turn } from './turn.ts';
 
 /** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
@@ -95,8 +97,8 @@ export class JobHandler {
       return this.#apply(call, given, isOwned(event) ? (turn) => noteOwner(turn, caller) : undefined);
     };
     if (input === undefined) return start();
-    const data = copyOf(event.data);
-    return check(input, data, 'the event that starts the run').then(async (checked) => {
+    const data = dataOf(event);
+    return check(input, data, 'the event that starts the run', copyOfParsed).then(async (checked) => {
       if ('value' in checked) return await start(writeOutput(data, checked.value));
       // A repeat changes nothing, also if a deploy has made the schema stricter since its original.
       if (await this.#isRepeat(call)) return await start('unstorable');
@@ -153,9 +155,11 @@ export class JobHandler {
   }
 
   async runTask({ key, name, data }: Task<TaskData>, task: WithGet<TaskContext>): Promise<unknown> {
-    const { record } = loadNow(task) ?? (await load(task, 'without result'));
+    const stored = { key, state: task.state, entries: task.entries };
+    const { record } = loadNow(stored) ?? (await load(stored, 'without result'));
     const changed = this.#changes.get(`${data.ref}/${key}`);
-    const job = changed !== undefined && changed.order > (record?.order ?? 0) ? copyOf(changed.job) : record?.job;
+    const job =
+      changed !== undefined && changed.order > (record?.order ?? 0) ? structuredClone(changed.job) : record?.job;
     const isWanted = job?.task === data.ref && (name === TASKS.onFailure || job.phase === 'queued');
     if (!isWanted) {
       if (changed !== undefined) await this.#context.clock.wait(ABORT_WAIT_MS, task.signal);
@@ -180,7 +184,7 @@ export class JobHandler {
     const end = (fault?: string): Result => this.#apply(call, { type: 'outcome', outcome, fault });
     this.#changes.delete(`${data?.ref}/${key}`);
     if (reply === undefined || result?.runId === undefined || result.wait !== undefined) return end();
-    return check(reply, result.value, 'the result of run')
+    return check(reply, result.value, 'the result of run', copyOfParsed)
       .catch((error: unknown) => ({ error }))
       .then((checked) => end('error' in checked ? messageOf(checked.error) : undefined));
   }
@@ -251,7 +255,7 @@ export class JobHandler {
     };
     answerAskers(turn, result);
     return {
-      state: record,
+      state: storedOf(record, key),
       labels: labelsOf(record),
       timers: { ...timersOf(record, this.#definition.keepMs), ...(turn.voidsRetry && { retry: null }) },
       ...traceAndPriorityOf(job?.start.event),

@@ -4,6 +4,7 @@ import type { CloudEvent, Delivery, TaskOutcome } from '../../core/hooks/index.t
 import { type Cancel, type Command, commandOfEvent, dueAtMsOf, isCommand } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
 import { isOwned } from '../runs/owner.ts';
+import { plainSizeOf } from '../runs/plain-json.ts';
 import { copyOf, type SchemaOutput } from '../runs/values.ts';
 import { IF_OPEN, type IfOpen } from './phases.ts';
 import type { Start } from './record.ts';
@@ -67,7 +68,8 @@ export function startOf(
   { pipeline, nowMs, ifOpen }: Reading,
   { caller = null, output }: { readonly caller?: string | null; readonly output?: SchemaOutput | undefined } = {},
 ): StartInput {
-  const { data: value, ...event } = copyOf(delivery.event);
+  const { data: _, ...event } = delivery.event;
+  const value = dataOf(delivery.event);
   return {
     type: 'start',
     start: { id: runIdOf(pipeline, delivery), offset: delivery.offset, event, data: { value, output } },
@@ -75,6 +77,11 @@ export function startOf(
     ifOpen: ifOpenIn(event) ?? ifOpen,
     caller,
   };
+}
+
+/** The event's data as the job will find it in its record. Only a topic in memory, a schema or an operator gives us more than JSON. */
+export function dataOf({ data }: CloudEvent): unknown {
+  return Number.isNaN(plainSizeOf(data)) ? copyOf(data) : data;
 }
 
 export function ifOpenIn({ workflowifopen }: CloudEvent): IfOpen | undefined {

@@ -2,7 +2,9 @@
 
 import type { Entries, ViewedKey } from '../../core/hooks/index.ts';
 import { digestOf } from '../runs/ids.ts';
+import { plainSizeOf } from '../runs/plain-json.ts';
 import type { JobRecord, Next, Value } from './record.ts';
+import type { StoredRecord } from './stored.ts';
 
 const INLINE_CHARS_MAX = 8192;
 const SMALL_BYTES = 32 << 10;
@@ -17,7 +19,8 @@ export function moveLargeValues(record: JobRecord, before: JobRecord | undefined
   const entries: Record<string, Value | null> = {};
   const move = (name: string, given: Value): Value => {
     if (given.entry !== undefined) return { entry: given.entry, chars: given.chars, digest: given.digest };
-    const chars = stored.includes(given) ? 0 : JSON.stringify(given).length;
+    if (stored.includes(given) || plainSizeOf(given) <= INLINE_CHARS_MAX) return given;
+    const chars = JSON.stringify(given).length;
     if (chars <= INLINE_CHARS_MAX) return given;
     const entry = `${name}/${record.order}`;
     entries[entry] = given;
@@ -37,13 +40,14 @@ export function moveLargeValues(record: JobRecord, before: JobRecord | undefined
 }
 
 /** Estimates the memory of a call. Parsed JSON takes about three times its text, and an attempt has a copy of each value. */
-export function heapBytesOf(record: JobRecord): number {
+export function heapBytesOf(record: StoredRecord): number {
   return 6 * valuesIn(record).reduce((sum, { chars = 0 }) => sum + chars, 0) + SMALL_BYTES;
 }
 
-function valuesIn(record: JobRecord | undefined): Value[] {
+function valuesIn(record: StoredRecord | undefined): Value[] {
   const { job, next } = record ?? {};
-  return [job?.start.data, job?.result, job?.checkpoint, next?.start.data].filter((one) => one !== undefined);
+  const start = job !== undefined && 'start' in job ? job.start : job;
+  return [start?.data, job?.result, job?.checkpoint, next?.start.data].filter((one) => one !== undefined);
 }
 
 /** @throws Error if its entry is missing */

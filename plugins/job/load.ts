@@ -3,26 +3,30 @@
 import { type Entries, NonRetryableError, type ViewedKey } from '../../core/hooks/index.ts';
 import { readValue } from './large-values.ts';
 import { convert, isOldRun } from './old-runs.ts';
-import { isJobRecord, type Loaded } from './record.ts';
+import type { Loaded } from './record.ts';
+import { isStoredRecord, recordOf } from './stored.ts';
 
 interface Stored {
+  readonly key: string | null;
   readonly state?: unknown;
   readonly entries: Entries;
 }
 
 /** Null if it has to read entries. */
-export function loadNow({ state }: Stored): Loaded | null {
+export function loadNow({ key, state }: Stored): Loaded | null {
   if (state === undefined) return { record: undefined };
-  return isJobRecord(state) && state.job?.result?.entry === undefined ? { record: state } : null;
+  if (!isStoredRecord(state) || state.job?.result?.entry !== undefined) return null;
+  return { record: recordOf(state, key ?? '') };
 }
 
 /** @throws NonRetryableError if the state is not a job */
-export async function load({ state, entries }: Stored, how?: 'without result'): Promise<Loaded> {
+export async function load({ key, state, entries }: Stored, how?: 'without result'): Promise<Loaded> {
   if (state === undefined) return { record: undefined };
-  if (isJobRecord(state)) {
-    const { job } = state;
-    if (job?.result === undefined || how === 'without result') return { record: state };
-    return { record: { ...state, job: { ...job, result: await readValue(job.result, entries) } } };
+  if (isStoredRecord(state)) {
+    const record = recordOf(state, key ?? '');
+    const { job } = record;
+    if (job?.result === undefined || how === 'without result') return { record };
+    return { record: { ...record, job: { ...job, result: await readValue(job.result, entries) } } };
   }
   if (!isOldRun(state)) {
     const error = "the key's state is not a job. If another handler wrote it, give the job its own pipeline";
@@ -32,8 +36,8 @@ export async function load({ state, entries }: Stored, how?: 'without result'): 
 }
 
 /** Its record is undefined if the key's state is not a job. */
-export function loadViewed({ state, entries }: ViewedKey): Loaded {
-  if (isJobRecord(state)) return { record: state };
+export function loadViewed({ key, state, entries }: ViewedKey): Loaded {
+  if (isStoredRecord(state)) return { record: recordOf(state, key) };
   if (!isOldRun(state)) return { record: undefined };
   return convert(state, entries.list());
 }

@@ -1,5 +1,5 @@
 /**
- * What a job's key stores: one record, as its state. Its labels and timers follow from that record.
+ * What a job's key stores: one record, as its state. Its labels and timers follow from that record. stored.ts shortens it.
  *
  * Only values above 8 KB are entries (large-values.ts), and so are the outcomes of jobs that were replaced a moment ago.
  */
@@ -100,10 +100,6 @@ export interface Value {
 export interface Calls extends Omit<StepRecord, 'name'> {
   /** It has failed by using up its attempts, and not by a `NonRetryableError`. */
   readonly isExhausted?: true | undefined;
-}
-
-export function isJobRecord(state: unknown): state is JobRecord {
-  return typeof state === 'object' && state !== null && 'queue' in state && 'order' in state;
 }
 
 /** The key shows its refused start in place of a finished job. An open or failed one stays visible, because you can still act on it. */

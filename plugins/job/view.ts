@@ -13,7 +13,8 @@ import { jobOfRun } from './from-run.ts';
 import { heapBytesOf, moveLargeValues, valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
 import { isRetried, statusOf } from './phases.ts';
-import { isJobRecord, type Job, type JobRecord, labelsOf, shownRefusal, TASKS } from './record.ts';
+import { type Job, type JobRecord, labelsOf, shownRefusal, TASKS } from './record.ts';
+import { isStoredRecord, storedOf } from './stored.ts';
 import type { Rules } from './turn.ts';
 
 /** A larger result is shown only once, and not also in its step. */
@@ -35,7 +36,7 @@ export function viewOf(rules: Rules): StateView {
       return show(apply(record, { type: 'retry', conditions: {} }, rules, { nowMs: job.startedAtMs }).record, key);
     },
     store: (shown, key) => store(shown, key, rules),
-    bytesOf: (state) => (isJobRecord(state) ? heapBytesOf(state) : 6 * Number(propertiesOf(state).bytes ?? 0)),
+    bytesOf: (state) => (isStoredRecord(state) ? heapBytesOf(state) : 6 * Number(propertiesOf(state).bytes ?? 0)),
   };
 }
 
@@ -113,7 +114,13 @@ function store(shown: unknown, key: ViewedKey, rules: Rules): ReturnType<StateVi
   const entries = { ...oldEntries, ...moveLargeValues(record, oldEntries ? undefined : before) };
   // A view has no clock, so the key's next turn sets its timers, and starts its task.
   const timers = { look: { afterMs: 0 } };
-  return { state: record, entries, labels: labelsOf(record), timers, ...(record.job?.task !== old?.task && abort) };
+  return {
+    state: storedOf(record, key.key),
+    entries,
+    labels: labelsOf(record),
+    timers,
+    ...(record.job?.task !== old?.task && abort),
+  };
 }
 
 function edited(before: JobRecord, run: WorkflowRun, key: ViewedKey): JobRecord {

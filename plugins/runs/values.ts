@@ -18,9 +18,14 @@ export type Outcome = { readonly value: unknown } | { readonly error: unknown };
  */
 export type SchemaOutput = 'same' | 'unstorable' | { readonly json: unknown } | { readonly clone: string };
 
-/** @returns the schema's output, or a UsageError */
-export async function check(schema: StandardSchema | undefined, value: unknown, what: string): Promise<Outcome> {
-  const checked = schema === undefined ? { value } : await schema['~standard'].validate(copyOf(value));
+/** @param copy  protects the value from a schema that changes it. @returns the schema's output, or a UsageError */
+export async function check(
+  schema: StandardSchema | undefined,
+  value: unknown,
+  what: string,
+  copy = copyOf<unknown>,
+): Promise<Outcome> {
+  const checked = schema === undefined ? { value } : await schema['~standard'].validate(copy(value));
   if (checked.issues === undefined) return { value: checked.value };
   const issues = checked.issues.slice(0, 10).map(({ path = [], message }) => {
     const names = path.map((part) => String(typeof part === 'object' ? part.key : part));

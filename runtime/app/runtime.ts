@@ -239,7 +239,15 @@ export class Runtime extends CoordinatedOperations {
       const moves = await openingMoves(znodes, log, this.#ending.signal);
       const firstOffset = restoreOf(replicas.config)?.firstOffset;
       const directories = replicas.config;
-      const eventLog = await openEventLog({ ensemble: replicas, inMemory, directories, log, znodes, firstOffset });
+      const eventLog = await openEventLog({
+        ensemble: replicas,
+        inMemory,
+        directories,
+        log,
+        znodes,
+        firstOffset,
+        isStandIn: this.#onClaim !== undefined,
+      });
       await eventLog.followMoves(moves);
       eventLog.upkeep.start((topic) => this.#readersOf(topic));
       return eventLog;
@@ -705,6 +713,7 @@ export class Runtime extends CoordinatedOperations {
       seedZnodes(this.#ownClient, znodes, this.#ending.signal);
     const { plugins, topics, pipelines: configured } = loaded.config;
     const isPlain = isHere(this.#ensemble) && configured.length + plugins.length + Object.keys(topics).length === 0;
+    this.#onClaim = begin.onClaim;
     await (isPlain || begin.pipelines === false ? this.#own.claimExisting() : this.#own.claim());
     await seed(loaded.config.znodes);
     if (this.#backup !== undefined) {
@@ -713,7 +722,6 @@ export class Runtime extends CoordinatedOperations {
       this.#backup.begin(() => this.momentKeeper());
     }
     const znodes = clientZnodes(() => this.#clientForCommits(), this.#log);
-    this.#onClaim = begin.onClaim;
     this.#hasWorkersData =
       begin.onClaim !== undefined && (await hasStoredPipelines(znodes, this.#log, this.#ending.signal));
     const wantsPipelines = begin.pipelines !== false && !this.#hasWorkersData;

@@ -1,6 +1,6 @@
 /**
- * A data directory of format 10 with open runs. Commit 6b86ee65 wrote it with upgraded-runs.ts, and got `kill -9`. Its file `runs.json`
- * has what `stateOf` returned then, and the calls so far. Each key has a run with a `version`, and one without.
+ * Data directories of formats 10 and 11 with open runs. Commits 6b86ee65 and 8b0faf1a wrote them with upgraded-runs.ts, and got `kill -9`.
+ * The file `runs.json` has what `stateOf` returned then, and the calls so far. Each key has a run with a `version`, and one without.
  *
  *     done, waiting, sleeping    as named
  *     early, late, racing        sleeps, and has its event already; waits with a timeout; races a wait against a sleep
@@ -23,6 +23,7 @@ import { unpackFixture } from '../support/unpack-fixture.ts';
 import { workflowsOf } from './upgraded-runs.ts';
 
 const t = suite('faults/workflows upgrade', { timeoutMs: 120_000 });
+const FORMATS = [10, 11];
 const { now } = Date;
 const RESULTS = {
   done: 'done',
@@ -51,11 +52,11 @@ let before: { timeMs: number; runs: Record<string, Record<string, workflow.Workf
 let app: Runtime;
 let calls: string[];
 
-t.before.each(() => {
+function unpack(format: number): void {
   directory = makeTemporaryDirectory('workflows-upgrade');
-  unpackFixture('data-directory-version-10-runs', directory.path);
+  unpackFixture(`data-directory-version-${format}-runs`, directory.path);
   before = JSON.parse(readFileSync(join(directory.path, 'runs.json'), 'utf8'));
-});
+}
 
 t.after.each(async () => {
   await app?.close();
@@ -96,21 +97,28 @@ function assertCalls(name: string): void {
   }
 }
 
-t('a run shows as it did', async () => {
-  await open(1000);
-  for (const [name, runs] of Object.entries(before.runs))
-    for (const [key, run] of Object.entries(runs))
-      if (key !== 'running') assert.equal(await app.stateOf(name, key), run, `${name} ${key}`);
-});
-
-for (const store of ['kept', 'lost'])
-  t(`open runs and their children continue where they were, and end, with a store that is ${store}`, async () => {
-    if (store === 'lost') rmSync(join(directory.path, 'data/stores'), { recursive: true });
-    // Sleeps, timeouts and backoffs are over, and nothing has expired.
-    for (const handler of await open(600_000)) {
-      await finishRuns(workflow.runsOf(app, handler));
-      assertCalls(handler.name);
-    }
+for (const format of FORMATS)
+  t(`a run of format ${format} shows as it did`, async () => {
+    unpack(format);
+    await open(1000);
+    for (const [name, runs] of Object.entries(before.runs))
+      for (const [key, run] of Object.entries(runs))
+        if (key !== 'running') assert.equal(await app.stateOf(name, key), run, `${name} ${key}`);
   });
+
+for (const format of FORMATS)
+  for (const store of ['kept', 'lost'])
+    t(
+      `open runs of format ${format} and their children continue where they were, and end, with a store that is ${store}`,
+      async () => {
+        unpack(format);
+        if (store === 'lost') rmSync(join(directory.path, 'data/stores'), { recursive: true });
+        // Sleeps, timeouts and backoffs are over, and nothing has expired.
+        for (const handler of await open(600_000)) {
+          await finishRuns(workflow.runsOf(app, handler));
+          assertCalls(handler.name);
+        }
+      },
+    );
 
 t.run();

@@ -86,6 +86,8 @@ export interface EventLogOptions {
   readonly firstOffset?: number | undefined;
   /** @internal */
   readonly firstProducerId?: number;
+  /** @internal The process only stores events until a worker joins. */
+  readonly isStandIn?: boolean;
   /** @internal Their disks are watched. */
   readonly directories?: Directories | undefined;
   /** @internal Whether the disk that holds the topics ignores the case of file names. */
@@ -160,7 +162,11 @@ export class EventLog implements EventLogAccess {
       ],
       isMoving: (topic) => this.#refusalOf(topic) !== null || this.#intakes.has(topic),
     });
-    this.#producerIds = new ProducerIds(this.#znodes, Math.max(options.firstOffset ?? 0, options.firstProducerId ?? 0));
+    this.#producerIds = new ProducerIds(
+      this.#znodes,
+      Math.max(options.firstOffset ?? 0, options.firstProducerId ?? 0),
+      options,
+    );
     this.clientTransactions = new TransactionCoordinator({
       znodes: this.#znodes,
       newProducerId: () => this.newProducerId(),

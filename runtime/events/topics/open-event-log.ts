@@ -21,6 +21,7 @@ export interface OpenEventLogOptions {
   readonly log: Log;
   /** See `EventLogOptions`. */
   readonly firstOffset?: number | undefined;
+  readonly isStandIn?: boolean;
   /** Only for an ensemble in memory. */
   readonly memory?: MemoryParts;
 }
@@ -33,6 +34,7 @@ export async function openEventLog({
   log,
   memory,
   firstOffset,
+  isStandIn = false,
 }: OpenEventLogOptions): Promise<EventLog> {
   const hosts = inMemory
     ? (await import('./owners/memory-hosts.ts')).memoryHosts(ensemble, log, memory)
@@ -52,6 +54,7 @@ export async function openEventLog({
     run,
     firstOffset,
     firstProducerId,
+    isStandIn,
     directories: inMemory ? undefined : directories,
     ignoresCase: !inMemory && directories !== undefined && ignoresCase(directories.dataDir),
   });

@@ -4,7 +4,7 @@
  * Every release reads that znode before it opens a topic, so it also has the data format. Releases before format 10 would ignore the
  * position notes, and repeat events after a crash. They expect a number as `next`, and stop with what they find there.
  *
- * Format 11 stores a job as one record, which format 10 cannot read.
+ * Format 11 stores a job as one record, which format 10 cannot read. Format 12 shortens that record, and lets runs remember ids.
  */
 
 import { jsonBytes, parseJsonZnode, wholeNumber } from '../../../../core/events/topics/json-znode.ts';
@@ -13,18 +13,21 @@ import type { EventZnodes } from '../../shared/event-znodes.ts';
 
 /** A writer needs a new number after each refusal, handlers' transactions after 32,767 of them. */
 const BLOCK = 1_000_000;
-const DATA_FORMAT = 11;
-const FOR_OLDER_RELEASES = `data format ${DATA_FORMAT} needs a newer Threadkeeper: upgrade, and keep this znode`;
+const DATA_FORMAT = 12;
+/** A stand-in runs no pipeline, and writes nothing that this format lacks. So an upgraded web process does not lock its worker out. */
+const STAND_IN_FORMAT = 11;
 
 export class ProducerIds {
   readonly #znodes: EventZnodes;
   readonly #first: number;
+  readonly #format: number;
   #next = 0;
   #end = 0;
   #reserving: Promise<void> | null = null;
 
   /** @param first  after a restore, producers may still have numbers that the znode has forgotten */
-  constructor(znodes: EventZnodes, first = 0) {
+  constructor(znodes: EventZnodes, first = 0, { isStandIn = false } = {}) {
+    this.#format = isStandIn ? STAND_IN_FORMAT : DATA_FORMAT;
     this.#first = first;
     this.#znodes = znodes;
   }
@@ -54,7 +57,9 @@ export class ProducerIds {
         throw new Error(`the data has format ${fields.format}, which needs a newer Threadkeeper`);
       const stored = wholeNumber(PRODUCER_IDS_PATH, fields, fields.format === undefined ? 'next' : 'free');
       const next = Math.max(stored, this.#first);
-      const reserved = jsonBytes({ format: DATA_FORMAT, free: next + BLOCK, next: FOR_OLDER_RELEASES });
+      const format = Math.max(this.#format, Number(fields.format) || 0);
+      const forOlderReleases = `data format ${format} needs a newer Threadkeeper: upgrade, and keep this znode`;
+      const reserved = jsonBytes({ format, free: next + BLOCK, next: forOlderReleases });
       const op = { type: 'set', path: PRODUCER_IDS_PATH, data: reserved, version } as const;
       if ((await this.#znodes.commit([op])) === 'conflict') continue;
       this.#next = next;

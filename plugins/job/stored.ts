@@ -1,0 +1,126 @@
+/**
+ * A job's record as it is stored. It leaves out what the key and the job's own times already say, so the usual job is:
+ *
+ *     { "phase": "done", "id": "…", "offset": 7, "event": { "id": "…", "time": -2 }, "data": …, "atMs": 1798761600000, "ms": 5, "result": … }
+ *
+ * `recordOf` gives back exactly what `storedOf` was given. Data format 11 stored the record as it is. Such a job gets the short form
+ * with its key's next change.
+ */
+
+import type { CloudEvent } from '../../core/hooks/index.ts';
+import { HANDLE_SOURCE } from '../runs/ids.ts';
+import type { Calls, Job, JobRecord, Start } from './record.ts';
+
+const USUAL_TYPE = 'start';
+
+export interface StoredRecord extends Omit<JobRecord, 'job'> {
+  readonly job?: ShortJob | Job | undefined;
+}
+
+interface ShortJob extends Omit<Job, 'number' | 'start' | 'startedAtMs' | 'endedAtMs' | 'run'>, Omit<Start, 'event'> {
+  /** Default 0. */
+  readonly number: number | undefined;
+  readonly event: ShortEvent;
+  /** When the job was started, and how much later it ended. */
+  readonly atMs: number;
+  readonly ms: number | undefined;
+  /** Default: `usualRun`. Null if the job has none. */
+  readonly run: Calls | null | undefined;
+}
+
+/** An attribute that is left out has the value that a handle gives it. */
+interface ShortEvent {
+  readonly id: string;
+  readonly source: string | undefined;
+  readonly type: string | undefined;
+  /** Null if the event has none. */
+  readonly partitionkey: string | null | undefined;
+  /** A number counts milliseconds from the job's `atMs`. */
+  readonly time: string | number | undefined;
+}
+
+export function isStoredRecord(state: unknown): state is StoredRecord {
+  return typeof state === 'object' && state !== null && 'queue' in state && 'order' in state;
+}
+
+export function storedOf(record: JobRecord, key: string): StoredRecord {
+  if (record.job === undefined) return record;
+  const { number, start, startedAtMs, endedAtMs, run, ...rest } = record.job;
+  const job: ShortJob = Object.assign(rest, {
+    number: unless(0, number),
+    id: start.id,
+    offset: start.offset,
+    event: shortEventOf(start.event, key, startedAtMs),
+    data: start.data,
+    atMs: startedAtMs,
+    ms: endedAtMs === undefined ? undefined : endedAtMs - startedAtMs,
+    run: shortRunOf(run, usualRun(startedAtMs, endedAtMs)),
+  });
+  return { ...record, job };
+}
+
+export function recordOf(stored: StoredRecord, key: string): JobRecord {
+  if (stored.job === undefined || 'start' in stored.job) return { ...stored, job: stored.job };
+  const { number = 0, id, offset, event, data, atMs, ms, run, ...rest } = stored.job;
+  const endedAtMs = ms === undefined ? undefined : atMs + ms;
+  const job: Job = Object.assign(rest, {
+    number,
+    start: { id, offset, event: eventOf(event, key, atMs), data },
+    startedAtMs: atMs,
+    endedAtMs,
+    run: run === null ? undefined : (run ?? usualRun(atMs, endedAtMs)),
+  });
+  return { ...stored, job };
+}
+
+/** The calls of a job that is queued at its start, and succeeds in its first attempt. */
+function usualRun(startedAtMs: number, endedAtMs: number | undefined): Calls {
+  if (endedAtMs === undefined) return { status: 'pending', startedAtMs, dueAtMs: startedAtMs };
+  return { status: 'done', startedAtMs, endedAtMs, attempts: 1 };
+}
+
+function shortRunOf(run: Calls | undefined, usual: Calls): ShortJob['run'] {
+  if (run === undefined) return null;
+  return hasFieldsOf(run, usual) && hasFieldsOf(usual, run) ? undefined : run;
+}
+
+function hasFieldsOf(one: object, other: object): boolean {
+  return Object.keys(other).every((name) => Reflect.get(one, name) === Reflect.get(other, name));
+}
+
+function shortEventOf(event: CloudEvent, key: string, atMs: number): ShortEvent {
+  const { specversion: _, source, type, partitionkey = null, time, ...rest } = event;
+  return Object.assign(rest, {
+    source: unless(HANDLE_SOURCE, source),
+    type: unless(USUAL_TYPE, type),
+    partitionkey: unless(key, partitionkey),
+    time: time && shortTimeOf(time, atMs),
+  });
+}
+
+function eventOf(short: ShortEvent, key: string, atMs: number): CloudEvent {
+  const { id, source = HANDLE_SOURCE, type = USUAL_TYPE, partitionkey = key, time, ...rest } = short;
+  return {
+    specversion: '1.0',
+    id,
+    source,
+    ...(time !== undefined && { time: timeOf(time, atMs) }),
+    type,
+    ...(partitionkey !== null && { partitionkey }),
+    ...rest,
+  };
+}
+
+/** A time stays a string if a number would change it, as with a time zone or microseconds. */
+function shortTimeOf(time: string, atMs: number): string | number {
+  const ms = Date.parse(time) - atMs;
+  return timeOf(ms, atMs) === time ? ms : time;
+}
+
+function timeOf(time: string | number, atMs: number): string {
+  return typeof time === 'string' ? time : new Date(atMs + time).toJSON();
+}
+
+function unless<Value>(usual: Value, value: Value): Value | undefined {
+  return value === usual ? undefined : value;
+}
