@@ -28,11 +28,12 @@ export class RefusedError extends NonRetryableError {
   }
 }
 
-/** The longest wait that uses no attempt. */
-const WAIT_MS_MAX = 366 * 86_400_000;
+/** The longest wait that any call can ask for. */
+export const WAIT_MS_MAX = 366 * 86_400_000;
 
 /**
- * Throw this from a handler, a task, a job or a step to delay the next attempt by at least `retryAfterMs`, up to an hour.
+ * Throw this from a handler, a task, a job or a step to delay the next attempt by at least `retryAfterMs`. A task, a job
+ * or a step waits for up to a year. An event holds up its key, so it waits for an hour at most, and the log says if that cuts its delay.
  *
  * With `usesAttempt: false`, the call has not failed, and only waits: for exactly `retryAfterMs`, up to a year. It then runs again as
  * the same attempt. That pauses no limiter and no tenant.
@@ -93,7 +94,7 @@ export interface Failure {
   readonly code?: string | number;
   /** False if another attempt would also fail. */
   readonly retryable: boolean;
-  /** The minimum delay before the next attempt. If absent, only the pipeline's retry policy applies. */
+  /** The delay that the call has asked for; poison.ts limits it. If absent, only the pipeline's retry policy applies. */
   readonly retryAfterMs?: number;
   /** The call waits for exactly `retryAfterMs`, and then runs again as the same attempt. */
   readonly usesAttempt?: false;
@@ -105,10 +106,13 @@ export interface Failure {
   readonly isUnavailable?: true;
   /** The `webhook` handler got a 429 with a delay. Under a limiter or `limits.perTenant`, that counts as unavailable. */
   readonly isRateLimited?: true;
+  /** The call has outlasted its `timeoutMs`. */
+  readonly isTimeout?: true;
 }
 
-/** The longest delay that a handler can request before its next attempt. */
-const RETRY_AFTER_MS_MAX = 3_600_000;
+export function timeoutFailure(timeoutMs: number): Failure {
+  return { message: `took longer than ${timeoutMs} ms`, retryable: true, isTimeout: true };
+}
 
 /** Never throws, even if a getter of the error does. */
 export function failureOf(error: unknown): Failure {
@@ -142,8 +146,9 @@ function delayIn({
   usesAttempt,
 }: Readonly<Record<string, unknown>>): Pick<Failure, 'retryAfterMs' | 'usesAttempt'> {
   if (typeof ms !== 'number' || Number.isNaN(ms)) return {};
-  if (usesAttempt === false) return { retryAfterMs: Math.min(Math.max(0, ms), WAIT_MS_MAX), usesAttempt };
-  return { retryAfterMs: Math.min(Math.max(0, ms), RETRY_AFTER_MS_MAX) };
+  // A failure may travel as JSON, which has no Infinity.
+  const retryAfterMs = Math.min(Math.max(0, ms), Number.MAX_SAFE_INTEGER);
+  return usesAttempt === false ? { retryAfterMs, usesAttempt } : { retryAfterMs };
 }
 
 /** Characters kept of a thrown object that is not an Error. */

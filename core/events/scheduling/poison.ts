@@ -1,5 +1,6 @@
 /**
- * Decides what happens after a failed attempt: a retry, or for a poison event what the pipeline's policy says.
+ * Decides what happens after a failed attempt of an event or a task: a retry, a wait that uses no attempt, or the end.
+ * For an event, the end is what the pipeline's poison policy says.
  *
  * An event is poison after its last attempt, or after a failure that is not retryable. If several events share a
  * failure (their batch threw, their thread died), it is unknown which one caused it: each is tried again alone, and the
@@ -11,7 +12,8 @@
 import { number } from '../../kit/fields.ts';
 import { nextDelayMs, type RetryPolicy } from '../../kit/retry.ts';
 import type { DeadLetter } from '../contracts.ts';
-import { type Failure, RETRY_SETTINGS } from '../results/failure.ts';
+import { type Failure, RETRY_SETTINGS, WAIT_MS_MAX } from '../results/failure.ts';
+import { ATTEMPT_KINDS, type AttemptKind, HOLD_UP_MS_MAX } from './attempt-kinds.ts';
 
 /**
  * `dead-letter`  give the event up, keep it with its cause, and continue with its key
@@ -51,6 +53,8 @@ export interface Retry {
   readonly isCounted: boolean;
   readonly isAlone: boolean;
   readonly outage: Outage | null;
+  /** The limit, if the call has asked for a longer delay. */
+  readonly cutToMs?: number;
 }
 
 /** The event does not run again. */
@@ -72,6 +76,7 @@ export interface Outage {
 }
 
 export interface FailedAttempt {
+  readonly kind: AttemptKind;
   /** Number of the attempt that failed, from 1. */
   readonly attempt: number;
   /** How many events share the failure. */
@@ -86,21 +91,51 @@ export interface FailedAttempt {
 }
 
 export function decideAfterFailure(
-  { attempt, together, failure, chance, nowMs, outage: before }: FailedAttempt,
+  failed: FailedAttempt,
   { retry, onPoison }: { readonly retry: EventRetryPolicy; readonly onPoison: PoisonPolicy },
 ): Retry | { readonly type: PoisonPolicy } {
-  const { retryable, retryAfterMs = 0, isUnavailable = false } = failure;
-  const outage = isUnavailable ? { sinceMs: before?.sinceMs ?? nowMs, tries: (before?.tries ?? 0) + 1 } : null;
-  const after = (delayMs: number | null): Retry => {
-    const atMs = nowMs + Math.max(delayMs ?? 0, retryAfterMs);
-    return { type: 'retry', atMs, attempt, isCounted: true, isAlone: false, outage };
-  };
-  if (failure.usesAttempt === false) return { ...after(0), isCounted: false };
-  if (outage !== null && nowMs - outage.sinceMs < (retry.unavailableMs ?? UNAVAILABLE_MS))
-    return { ...after(nextDelayMs(outagePolicy(retry), outage.tries, chance)), isCounted: false };
-  if (together > 1 && retry.attempts > 1) return { ...after(nextDelayMs(retry, 1, chance)), isAlone: true };
-  const delayMs = retryable ? nextDelayMs(retry, attempt, chance) : null;
-  return delayMs === null ? { type: onPoison } : { ...after(delayMs), attempt: attempt + 1 };
+  const { attempt, together, failure, chance, nowMs } = failed;
+  if (failure.usesAttempt === false) return { ...retryAfter(0, failed), isCounted: false };
+
+  const { unavailableMs = UNAVAILABLE_MS } = retry;
+  const outage = outageAfter(failed);
+  if (outage !== null && nowMs - outage.sinceMs < unavailableMs) {
+    const backoffMs = nextDelayMs(outagePolicy(retry), outage.tries, chance);
+    return { ...retryAfter(backoffMs, failed), isCounted: false };
+  }
+
+  if (together > 1 && retry.attempts > 1) {
+    const backoffMs = nextDelayMs(retry, 1, chance);
+    return { ...retryAfter(backoffMs, failed), isAlone: true };
+  }
+
+  const backoffMs = nextDelayMs(retry, attempt, chance);
+  if (!failure.retryable || backoffMs === null) return { type: onPoison };
+  return { ...retryAfter(backoffMs, failed), attempt: attempt + 1 };
+}
+
+/** The same attempt again, after the backoff or the delay that the call has asked for, whichever is longer. */
+function retryAfter(backoffMs: number | null, failed: FailedAttempt): Retry {
+  const { attempt, failure, nowMs } = failed;
+  const { retryAfterMs: askedMs = 0 } = failure;
+  const limitMs = delayLimitMsOf(failed);
+  const delayMs = Math.max(backoffMs ?? 0, Math.min(askedMs, limitMs));
+  const outage = outageAfter(failed);
+  const retry: Retry = { type: 'retry', atMs: nowMs + delayMs, attempt, isCounted: true, isAlone: false, outage };
+  return delayMs < askedMs ? { ...retry, cutToMs: limitMs } : retry;
+}
+
+function delayLimitMsOf({ kind, failure }: FailedAttempt): number {
+  if (failure.usesAttempt === false) return WAIT_MS_MAX;
+  // This delay also pauses the call's limiter or tenant.
+  if (failure.isUnavailable) return HOLD_UP_MS_MAX;
+  return ATTEMPT_KINDS[kind].retryAfterMaxMs;
+}
+
+function outageAfter({ failure, outage, nowMs }: FailedAttempt): Outage | null {
+  if (!failure.isUnavailable) return null;
+  if (outage === null) return { sinceMs: nowMs, tries: 1 };
+  return { sinceMs: outage.sinceMs, tries: outage.tries + 1 };
 }
 
 function outagePolicy({ delayMs, maxDelayMs, jitter }: RetryPolicy): RetryPolicy {

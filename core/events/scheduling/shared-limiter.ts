@@ -8,6 +8,7 @@
  */
 
 import type { Failure } from '../results/failure.ts';
+import { HOLD_UP_MS_MAX } from './attempt-kinds.ts';
 import { type Limits, type Rate, TokenBucket } from './handling-limits.ts';
 
 /**
@@ -179,7 +180,7 @@ export class SharedLimiter {
 
 /** For how long a failure pauses the other calls to its service: those of its limiter, or else of its tenant. */
 export function pauseMsOf({ isUnavailable, retryAfterMs = 0 }: Failure): number {
-  return isUnavailable === true ? retryAfterMs : 0;
+  return isUnavailable === true ? Math.min(retryAfterMs, HOLD_UP_MS_MAX) : 0;
 }
 
 function recoveryRateOf({ perSecond, burst }: Rate): Rate {

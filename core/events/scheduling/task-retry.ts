@@ -6,9 +6,9 @@
  * A process that ends reports nothing, so a task that an earlier process has left over records its start first.
  */
 
-import type { Failure } from '../results/failure.ts';
+import { type Failure, timeoutFailure } from '../results/failure.ts';
 import type { PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
-import { decideAfterFailure, type EventRetryPolicy } from './poison.ts';
+import { decideAfterFailure, type EventRetryPolicy, type Retry } from './poison.ts';
 
 /** By a task's crashes: how many tasks may start together with it. */
 const GROUP_SIZES = [Infinity, Infinity, 64, 8];
@@ -34,6 +34,9 @@ export interface TaskVerdict {
   readonly progress: Partial<TaskProgress>;
   readonly end?: TaskEnd;
 }
+
+/** After a failure that is retried, it has that decision too. */
+type AttemptVerdict = TaskVerdict & { readonly retry?: Retry };
 
 /** One time that a process has loaded a partition. */
 export interface PartitionLoad {
@@ -84,8 +87,14 @@ export function isLeftover(task: StoredTask, load: PartitionLoad): boolean {
 
 /** A failure that the runtime has found. The attempt may have taken effect. */
 export function attemptFailure(code: string, message: string, retryable = true): AttemptEnd {
-  const name = code === 'timeout' ? 'TimeoutError' : 'Error';
-  return { type: 'failed', failure: { message, retryable }, error: { name, message, code }, isUncertain: true };
+  const error = { name: 'Error', message, code };
+  return { type: 'failed', failure: { message, retryable }, error, isUncertain: true };
+}
+
+export function attemptTimeout(timeoutMs: number): AttemptEnd {
+  const failure = timeoutFailure(timeoutMs);
+  const error = { name: 'TimeoutError', message: failure.message, code: 'timeout' };
+  return { type: 'failed', failure, error, isUncertain: true };
 }
 
 /**
@@ -103,7 +112,7 @@ export function afterAbort(task: StoredTask, mayHaveRun: boolean): Required<Task
   return { progress, end: { type: 'cancelled', error } };
 }
 
-export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: Circumstances): TaskVerdict {
+export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: Circumstances): AttemptVerdict {
   if (end.type === 'returned') return { progress: { failure: undefined }, end: { type: 'done', result: end.result } };
   if (end.type === 'interrupted') return { progress: INTERRUPTED };
   if (end.type === 'crashed') {
@@ -116,7 +125,10 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   const { retry, nowMs, chance } = circumstances;
   const { failure, error } = end;
   const failed = { attempt: task.attempt, together: 1, failure, chance, nowMs, outage: task.outage ?? null };
-  const next = decideAfterFailure(failed, { retry: { ...retry, ...task.retry }, onPoison: 'skip' });
+  const next = decideAfterFailure(
+    { kind: 'task', ...failed },
+    { retry: { ...retry, ...task.retry }, onPoison: 'skip' },
+  );
   const isUncertain = task.isUncertain || end.isUncertain;
   const progress = {
     isUncertain,
@@ -126,7 +138,7 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   };
   if (next.type !== 'retry') return { progress, end: { type: 'failed', error } };
   const { attempt, atMs, outage } = next;
-  return { progress: { ...progress, attempt, dueMs: Math.ceil(atMs), outage: outage ?? undefined } };
+  return { progress: { ...progress, attempt, dueMs: Math.ceil(atMs), outage: outage ?? undefined }, retry: next };
 }
 
 /**

@@ -6,7 +6,7 @@
  */
 
 import type { FailureCause } from '../../../core/events/contracts.ts';
-import { failureOf } from '../../../core/events/results/failure.ts';
+import { type Failure, failureOf } from '../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import type { PluginError } from '../../../core/kit/errors.ts';
 import { forwardLog, guardOutput, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
@@ -75,7 +75,7 @@ export class CauseLog {
   }
 
   /** @param text  what happened to the event */
-  warn(text: string, { message, stack }: FailureCause): void {
+  warn(text: string, { message, stack }: FailureCause | Failure): void {
     const cause = message.replace(/[\w-]*\d[\w-]*/g, (word) => (/^\d{3}$/.test(word) ? word : '#'));
     const known = this.#counts.has(cause) || this.#counts.size < CAUSES_MAX ? cause : '';
     const count = (this.#counts.get(known) ?? 0) + 1;

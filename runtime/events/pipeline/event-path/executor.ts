@@ -35,6 +35,7 @@ import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import { tenantOf } from '../../../../core/events/tenants/lane.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
+import { RetryLog } from '../../shared/retry-log.ts';
 import { instantOf, type Seams } from '../../shared/seams.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
 import type { HandlerRunner, Run, RunSource } from '../base/handler/handler-runner.ts';
@@ -75,6 +76,13 @@ interface FailOptions {
   /** The event ends the process. `onFailure` is not called, because it may be the cause. */
   readonly isCrash?: boolean;
   readonly thrown?: Failure;
+}
+
+interface SharedFailure extends FailOptions {
+  readonly failure: Failure;
+  /** How many events have failed with it. */
+  readonly together: number;
+  readonly now: Instant;
 }
 
 interface ExecutorOptions {
@@ -126,6 +134,7 @@ export class Executor implements RunSource, CommitListener {
   readonly #options: ExecutorOptions;
   readonly #scheduler: Scheduler;
   readonly #causes: CauseLog;
+  readonly #retries: RetryLog;
   /** Events whose current attempt the hook `handling` has seen. */
   readonly #announced = new WeakSet<PendingEvent>();
   /** Events that the hook has yet to see; null if it has no taps. */
@@ -139,6 +148,7 @@ export class Executor implements RunSource, CommitListener {
     this.#options = options;
     this.#scheduler = options.scheduler;
     this.#causes = new CauseLog(options.seams.log);
+    this.#retries = new RetryLog(options.seams.log);
     this.#now = instantOf(options.seams.clock);
     this.activeMs = this.#now.elapsedMs;
   }
@@ -476,47 +486,46 @@ export class Executor implements RunSource, CommitListener {
 
   // 4. Failure: retry, park, dead-letter or skip
 
-  #fail(events: readonly PendingEvent[], failure: Failure, { by, isCrash, thrown }: FailOptions = {}): void {
-    const { policy, seams } = this.#options;
-    const now = instantOf(seams.clock);
-    for (const event of events) {
-      if (event.isDiscarded || event.isCancelled) {
-        this.#scheduler.putBack(event);
-        continue;
-      }
-      if (!event.kind.isRetried) {
-        this.#drop([event], 'rejected', refusal(event.delivery, 'failed', failure.message));
-        continue;
-      }
-      if (event.givenUp !== null) {
-        // If a thread died with several events, each runs again by itself.
-        if (events.length > 1 && event.isAlone) this.#scheduler.putBack(event);
-        else this.#onFailureFailed([event], event.givenUp, failure);
-        continue;
-      }
-      this.#options.timeline?.onFailed(event, failure.message);
-      const failed = {
-        attempt: event.attempt,
-        together: events.length,
-        failure,
-        outage: event.failure?.outage ?? null,
-      };
-      const decision = decideAfterFailure({ ...failed, chance: seams.random(), nowMs: now.elapsedMs }, policy);
-      this.#announced.delete(event);
-      if (decision.type === 'retry') this.#retry(event, decision, failure, now);
-      else if (decision.type === 'park' || decision.type === 'stop')
-        this.#park(event, decision.type, this.#letterOf(event, failure, by));
-      else {
-        const givenUp = { ...givenUpBy(decision.type, this.#letterOf(event, failure, by), failure.message), thrown };
-        if (isCrash || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
-      }
-    }
+  #fail(events: readonly PendingEvent[], failure: Failure, options: FailOptions = {}): void {
+    const shared = { ...options, failure, together: events.length, now: instantOf(this.#options.seams.clock) };
+    for (const event of events) this.#failEvent(event, shared);
+  }
+
+  #failEvent(event: PendingEvent, shared: SharedFailure): void {
+    const { failure, together } = shared;
+    if (event.isDiscarded || event.isCancelled) return this.#putBack([event]);
+    if (!event.kind.isRetried)
+      return this.#drop([event], 'rejected', refusal(event.delivery, 'failed', failure.message));
+    if (event.givenUp === null) return this.#afterFailedAttempt(event, shared);
+    // If a thread died with several events, each runs again by itself.
+    if (together > 1 && event.isAlone) return this.#putBack([event]);
+    this.#onFailureFailed([event], event.givenUp, failure);
+  }
+
+  #afterFailedAttempt(event: PendingEvent, { failure, together, now, by, isCrash, thrown }: SharedFailure): void {
+    const { policy, seams, timeline } = this.#options;
+    timeline?.onFailed(event, failure.message);
+    this.#announced.delete(event);
+
+    const { attempt } = event;
+    const outage = event.failure?.outage ?? null;
+    const next = decideAfterFailure(
+      { kind: 'event', attempt, together, failure, outage, chance: seams.random(), nowMs: now.elapsedMs },
+      policy,
+    );
+    if (next.type === 'retry') return this.#retry(event, next, failure, now);
+
+    const letter = this.#letterOf(event, failure, by);
+    if (next.type === 'park' || next.type === 'stop') return this.#park(event, next.type, letter);
+    const givenUp = { ...givenUpBy(next.type, letter, failure.message), thrown };
+    if (isCrash || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
   }
 
   /** A long backoff moves the key's events to the index, with the attempt, so it survives a restart. */
-  #retry(event: PendingEvent, retry: Retry, { message }: Failure, now: Instant): void {
+  #retry(event: PendingEvent, retry: Retry, failure: Failure, now: Instant): void {
     if (retry.isCounted) this.counts.retried += 1;
-    this.#scheduler.retry(event, retry, now, message);
+    this.#retries.onRetry(`event ${JSON.stringify(event.delivery.event.id)}`, failure, retry);
+    this.#scheduler.retry(event, retry, now, failure.message);
   }
 
   /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */

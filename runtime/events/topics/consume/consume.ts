@@ -16,6 +16,8 @@ import { EventDataError, type TopicRef, topicName } from '../../../../core/hooks
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { isObservable, Observable } from '../../../kit/rxjs.ts';
+import { Attempt, type Caller, type Ending } from '../../shared/attempt.ts';
+import type { StartTimer } from '../../shared/seams.ts';
 import { Acks } from './acks.ts';
 import {
   type ConsumeBatch,
@@ -165,10 +167,13 @@ function windowOf({ concurrency = 1, batch }: Plan['options']): number {
   return Math.min(UNACKED_MAX, Math.max(PULL_MAX, 2 * concurrency * (batch?.max ?? 1)));
 }
 
-interface Call {
-  readonly deliveries: readonly Delivery[];
-  readonly abort: AbortController;
-}
+type Call = Attempt<readonly Delivery[], void>;
+
+/** A warning is no reason to keep the process alive. */
+const warningTimer: StartTimer = (ms, onTime) => {
+  const timer = setTimeout(onTime, ms).unref();
+  return () => clearTimeout(timer);
+};
 
 /** Reads a member's events, and runs the calls. Each change ends with `#step`, which does whatever is possible now. */
 class Calls {
@@ -179,6 +184,16 @@ class Calls {
   readonly #acks: Acks;
   readonly #queue: WorkQueue<Delivery>;
   readonly #running = new Set<Call>();
+  readonly #caller: Caller<readonly Delivery[], void> = {
+    kind: 'consume',
+    timeoutMs: STALL_MS,
+    startTimer: warningTimer,
+    call: (call) => this.#work(call),
+    onTimeout: (call, afterMs) => this.#onSlow(call, afterMs),
+    onEnd: (call, ending) => void this.#onEnd(call, ending),
+  };
+  /** The longest duration of a call that the log has. */
+  #slowestMs = 0;
   /** The number of events that have started, and whose commit has no outcome yet. */
   #uncommitted = 0;
   #reading: 'idle' | 'pulling' | 'failed' = 'idle';
@@ -230,7 +245,7 @@ class Calls {
   #step(): void {
     this.#startCalls();
     const busy = (partition: number): boolean =>
-      [...this.#running].some(({ deliveries }) => deliveries.some((one) => one.partition === partition));
+      [...this.#running].some(({ work }) => work.some((one) => one.partition === partition));
     const leaving = this.#source.leaving();
     if (leaving.length > 0) this.#source.release(leaving.filter((partition) => !busy(partition)));
     const room = windowOf(this.#plan.options) - this.#queue.size - this.#uncommitted;
@@ -251,7 +266,7 @@ class Calls {
       // The next batch may have an older event, whose key was busy.
       this.#batchTimer?.abort();
       this.#batchTimer = null;
-      void this.#call(next.items);
+      this.#call(next.items);
     }
   }
 
@@ -267,23 +282,14 @@ class Calls {
     );
   }
 
-  /** Never rejects. */
-  async #call(deliveries: readonly Delivery[]): Promise<void> {
-    const call = { deliveries, abort: new AbortController() };
+  #call(deliveries: readonly Delivery[]): void {
+    const call = new Attempt(this.#caller, deliveries);
     this.#running.add(call);
     this.#uncommitted += deliveries.length;
-    const isDone = await this.#work(call);
-    const commit = isDone ? this.#acks.send(deliveries) : null;
-    this.#running.delete(call);
-    this.#queue.end(deliveries);
-    this.#step();
-    await commit?.catch(() => {}); // it is logged, and the next commit has these offsets too
-    this.#uncommitted -= deliveries.length;
-    this.#step();
+    call.run();
   }
 
-  /** @returns whether the work has succeeded */
-  async #work({ deliveries, abort: { signal } }: Call): Promise<boolean> {
+  async #work({ work: deliveries, signal }: Call): Promise<void> {
     const { work, options } = this.#plan;
     const events = deliveries.map(({ event }) => event);
     try {
@@ -291,14 +297,32 @@ class Calls {
       // An observable does its work only for a subscriber.
       if (isObservable(result)) await result.forEach(this.#emit);
       else this.#emit(result);
-      return true;
     } catch (error) {
-      // After an abort, the log has the cause, and the group has the event again.
-      if (signal.aborted) return false;
-      this.#isStarting = false;
-      this.#fail(error, `has failed at ${describe(deliveries)}, which its next subscription gets again`);
-      return false;
+      // Now, because other calls could start before `#onEnd`.
+      if (!signal.aborted) this.#isStarting = false;
+      throw error;
     }
+  }
+
+  /** Logs only a new record, so that work which is always slow does not flood the log. A call that hangs soon sets one. */
+  #onSlow({ work, isAborted }: Call, afterMs: number): void {
+    if (isAborted || afterMs <= this.#slowestMs) return;
+    this.#slowestMs = afterMs;
+    this.#host.warn(`has worked on ${describe(work)} for ${afterMs / 1000} s, and keeps waiting: it has no timeout`);
+  }
+
+  /** Never rejects. After an abort, the log has the cause, and the group gets the events again. */
+  async #onEnd(call: Call, ending: Ending<void>): Promise<void> {
+    const deliveries = call.work;
+    if (ending.type === 'threw')
+      this.#fail(ending.error, `has failed at ${describe(deliveries)}, which its next subscription gets again`);
+    const commit = ending.type === 'returned' ? this.#acks.send(deliveries) : null;
+    this.#running.delete(call);
+    this.#queue.end(deliveries);
+    this.#step();
+    await commit?.catch(() => {}); // it is logged, and the next commit has these offsets too
+    this.#uncommitted -= deliveries.length;
+    this.#step();
   }
 
   /** Never rejects. */
@@ -348,17 +372,17 @@ class Calls {
   #dropLost(): void {
     const isOut = (delivery: Delivery): boolean => this.#source.isOut(delivery);
     this.#queue.keep(isOut);
-    const lost = [...this.#running].filter(({ deliveries }) => !deliveries.some(isOut));
+    const lost = [...this.#running].filter(({ work }) => !work.some(isOut));
     this.#abort(lost, 'it has lost the partition, by a rebalance, a seek or a broken connection');
     this.#step();
   }
 
   #abort(calls: readonly Call[], cause: string): void {
-    const fresh = calls.filter(({ abort }) => !abort.signal.aborted);
+    const fresh = calls.filter(({ isAborted }) => !isAborted);
     if (fresh.length === 0) return;
-    const what = describe(fresh.flatMap(({ deliveries }) => deliveries));
+    const what = describe(fresh.flatMap(({ work }) => work));
     this.#host.warn(`aborts its work on ${what}, which the group gets again: ${cause}`);
-    for (const { abort } of fresh) abort.abort(new Error(`the consumer aborts this work: ${cause}`));
+    for (const call of fresh) call.abort(new Error(`the consumer aborts this work: ${cause}`));
   }
 }
 

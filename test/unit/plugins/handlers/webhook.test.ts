@@ -183,7 +183,7 @@ handler('waits as long as retry-after says, in seconds or until a date', async (
   assert.is(await waitAfter(503, inTwoMinutes), Date.parse(inTwoMinutes) - bench.clock.now());
   assert.is(await waitAfter(503, 'Thu, 01 Jan 1970 00:00:00 GMT'), 0);
   assert.is(await waitAfter(429, 'soon'), undefined);
-  assert.is(await waitAfter(503, '999999999'), 3_600_000);
+  assert.is(await waitAfter(503, '999999999'), 999_999_999_000, 'the retry rules limit it');
   receiver.close();
 });
 

@@ -4,9 +4,7 @@ import { failureOf } from '../../../../../core/events/results/failure.ts';
 import type { EnterContext } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { importDefault } from '../../../../kit/default-export.ts';
-
-/** @param values  one for each module */
-export type EnterContexts = <Result>(values: readonly unknown[], call: () => Result) => Result;
+import type { EnterContexts } from '../../../shared/attempt.ts';
 
 /** A module that fails is logged and left out: the handler works without its context. @returns null without modules */
 export async function loadCallContexts(modules: readonly string[], log: PluginLog): Promise<EnterContexts | null> {

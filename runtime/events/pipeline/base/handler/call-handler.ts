@@ -71,24 +71,8 @@ export function failedDelivery(delivery: Delivery, { fate, message, letter }: Gi
   return Object.assign({ lastFailure }, delivery);
 }
 
-/** The signal of one call. An AbortController costs more than an instant handler, so it is created when someone asks. */
-export class CallSignal {
-  #controller: AbortController | null = null;
-
-  get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    return this.#controller.signal;
-  }
-
-  get isAborted(): boolean {
-    return this.#controller?.signal.aborted === true;
-  }
-
-  abort(reason: Error): void {
-    this.#controller ??= new AbortController();
-    this.#controller.abort(reason);
-  }
-}
+/** An attempt, which creates its signal only when someone reads it. */
+type CallSignal = Pick<Handling, 'signal'>;
 
 /** The second argument of `handle`: a copy of the delivery. The usual fields are copied by name, since `Object.assign` is slow. */
 class EventHandling implements Handling {

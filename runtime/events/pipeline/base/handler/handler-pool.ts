@@ -3,7 +3,7 @@
  *
  * Each thread gets one task that never ends, with a port for runs and reports. A task for each batch would cost 120 µs, and could
  * not report an event before its neighbors. To end a thread, its task is aborted, and Piscina starts another.
- * A thread is ended when it is blocked for `timeoutMs`, or when a call has outlasted its timeout twice. `memoryMiB` bounds the
+ * A thread is ended when it is blocked for too long (pulse-watch.ts), or when an event's call is overdue. `memoryMiB` bounds the
  * heap, which V8 enforces at any moment, and separately the memory outside it (ArrayBuffers): a thread over that limit finishes
  * its events and is replaced.
  * With `atomics: 'disabled'` a thread sleeps in its event loop, so a handler's timers and sockets keep working.
@@ -29,10 +29,9 @@ import {
   type HandlerOrigin,
   type HandlerTask,
   isOutOfDescriptors,
-  PULSES_MISSED_MAX,
-  pulseMsOf,
   type ThreadMessage,
 } from './handler-thread.ts';
+import { PulseWatch } from './pulse-watch.ts';
 import type { ThreadEnd } from './sent-runs.ts';
 import { emittedIn, type SharedTable, type SlotMessage } from './shared-table.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
@@ -192,7 +191,8 @@ class PoolThread implements HandlerThread {
   readonly #events: ThreadEvents;
   readonly #port: MessagePort;
   readonly #task = new AbortController();
-  #timer: NodeJS.Timeout;
+  readonly #loadTimer: NodeJS.Timeout;
+  #pulseWatch: PulseWatch | null = null;
   #isLoaded = false;
   #why: ThreadEnd | null = null;
   #onClosed: ((failure: Failure | null) => void) | null = null;
@@ -213,7 +213,7 @@ class PoolThread implements HandlerThread {
     } as const;
     let used = 0;
     loading.add(this);
-    this.#timer = setInterval(() => {
+    this.#loadTimer = setInterval(() => {
       used += Math.min(1, (LOADS_PER_CORE * availableParallelism()) / loading.size);
       if (used >= 1) this.end(late);
     }, LOAD_TIMEOUT_MS);
@@ -223,6 +223,7 @@ class PoolThread implements HandlerThread {
   }
 
   post(message: SlotMessage): void {
+    if (message.type === 'start task' || message.type === 'tasks') this.#pulseWatch?.onTask();
     if (message.type !== 'runs') return this.#port.postMessage(message);
     const { deliveries } = message;
     const flat = flatten(deliveries);
@@ -262,6 +263,7 @@ class PoolThread implements HandlerThread {
       case 'loaded':
         this.#isLoaded = true;
         loading.delete(this);
+        clearInterval(this.#loadTimer);
         this.#watchPulse();
         return this.#events.onLoaded(message.unit);
       case 'not loaded':
@@ -284,25 +286,27 @@ class PoolThread implements HandlerThread {
     }
   }
 
-  /** Counts missed checks instead of time, so that a suspended process does not mistake its threads for blocked. */
   #watchPulse(): void {
-    const { timeoutMs } = this.#parts.origin;
-    let [last, missed] = [this.#table.pulse, 0];
-    clearTimeout(this.#timer);
-    this.#timer = setInterval(() => {
-      const { pulse } = this.#table;
-      missed = pulse === last ? missed + 1 : 0;
-      last = pulse;
-      if (missed > PULSES_MISSED_MAX)
-        this.end({ message: `took longer than ${timeoutMs} ms; its thread was ended`, blames: 'running' });
-    }, pulseMsOf(timeoutMs)).unref();
+    this.#pulseWatch = new PulseWatch({
+      table: this.#table,
+      work: this.#events.work,
+      timeoutMs: this.#parts.origin.timeoutMs,
+      ping: () => this.post({ type: 'ping' }),
+      onBlocked: (limitMs) =>
+        this.end({
+          message: `took longer than ${limitMs} ms; its thread was ended`,
+          blames: 'running',
+          isBlocked: true,
+        }),
+    });
   }
 
   #onEnd(error: unknown): void {
     const parts = this.#parts;
     // What it sent before it ended still counts.
     for (let last = this.#receive(); last !== null; last = this.#receive()) this.#onMessage(last);
-    clearTimeout(this.#timer);
+    clearInterval(this.#loadTimer);
+    this.#pulseWatch?.close();
     loading.delete(this);
     this.#port.close();
     if (this.#onClosed !== null) return this.#onClosed(null);

@@ -20,12 +20,13 @@ import { watchGarbage } from '../../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
+import type { EnterContexts } from '../../../shared/attempt.ts';
 import { CauseLog, logPluginErrors } from '../../../shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import type { PluginSource } from '../plugins/plugin-code.ts';
 import { PluginLoader } from '../plugins/plugin-loader.ts';
-import { type EnterContexts, loadCallContexts } from './call-contexts.ts';
+import { loadCallContexts } from './call-contexts.ts';
 import { type LoadedHandler, unitOf } from './call-handler.ts';
 import { unflatten } from './flat-deliveries.ts';
 import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
@@ -80,19 +81,11 @@ export type ThreadMessage =
 
 /** The exit code of a thread that could not read its modules. */
 export const EXIT_OUT_OF_DESCRIPTORS = 79;
-/** A thread that misses more pulses in a row is blocked. */
-export const PULSES_MISSED_MAX = 4;
 
-/** A busy machine can hold a thread up for a moment, so a short timeout does not make the pulse faster than this. */
-const PULSE_MIN_MS = 125;
 /** Lines that are kept between two reports; the rest is counted. */
 const LOG_LINES_MAX = 1000;
 const TRIM_MS = 1000;
 const MIB = 1024 * 1024;
-
-export function pulseMsOf(timeoutMs: number): number {
-  return Math.max(PULSE_MIN_MS, Math.ceil(timeoutMs / PULSES_MISSED_MAX));
-}
 
 /** Whether a message reports the limit of open files, of the system or of the process. The shortage is temporary. */
 export function isOutOfDescriptors(message: string): boolean {
@@ -158,7 +151,6 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
   };
   const onOverdue = (): void => outbox.send({ type: 'overdue' });
   const slots = new Slots({ loaded, enter, table, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
-  setInterval(() => table.beat(), pulseMsOf(timeoutMs));
   setInterval(() => trimCaches(outbox), TRIM_MS);
   watchGarbage();
   outbox.send({ type: 'loaded', unit: slots.unit });

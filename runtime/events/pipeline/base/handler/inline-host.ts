@@ -5,8 +5,8 @@
 
 import { copyForHandler } from '../../../../../core/events/envelope/handler-copy.ts';
 import { inEmptyContext } from '../../../../kit/empty-context.ts';
+import type { EnterContexts } from '../../../shared/attempt.ts';
 import type { StartTimer } from '../../../shared/seams.ts';
-import type { EnterContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
 import type { SharedTable, SlotMessage } from './shared-table.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';

@@ -24,8 +24,6 @@ export interface MainResponse {
 /** Names a call and its types, for both sides: `const READ: MainCall<string, number> = { name: 'read' }`. */
 export interface MainCall<Input, Output> {
   readonly name: string;
-  /** The call resolves at once, which saves the message back. */
-  readonly isOneWay?: true;
   /** Only for the compiler: it carries the types, and is never set. */
   readonly types?: (input: Input) => Output;
 }
@@ -45,19 +43,25 @@ export class MainCaller {
     this.#report = report;
   }
 
-  readonly call: CallMain = <Input, Output>({ name, isOneWay }: MainCall<Input, Output>, input: Input) =>
+  readonly call: CallMain = <Input, Output>({ name }: MainCall<Input, Output>, input: Input) =>
     new Promise<Output>((resolve, reject) => {
       if (this.#isClosed) return reject(errorOf(CLOSED));
-      const id = isOneWay ? 0 : ++this.#lastId;
-      if (isOneWay) resolve(undefined as Output);
-      else
-        this.#waiting.set(id, ({ output, failure }) =>
-          failure ? reject(errorOf(failure)) : resolve(output as Output),
-        );
-      this.#unsent ??= [];
-      // Not from within the handler: inline, a report runs the sink.
-      if (this.#unsent.push({ id, name, input }) === 1) queueMicrotask(this.#report);
+      const id = ++this.#lastId;
+      this.#waiting.set(id, ({ output, failure }) => (failure ? reject(errorOf(failure)) : resolve(output as Output)));
+      this.#send({ id, name, input });
     });
+
+  /** A call without a response, which saves the message back. After `close`, it does nothing. */
+  tell<Input>({ name }: MainCall<Input, void>, input: Input): void {
+    if (!this.#isClosed) this.#send({ id: 0, name, input });
+  }
+
+  #send(request: MainRequest): void {
+    if (this.#unsent !== undefined) return void this.#unsent.push(request);
+    this.#unsent = [request];
+    // Not from within the handler: inline, a report runs the sink.
+    queueMicrotask(this.#report);
+  }
 
   takeUnsent(): readonly MainRequest[] | undefined {
     const unsent = this.#unsent;

@@ -14,6 +14,8 @@ export interface ThreadEnd {
   readonly message: string;
   /** Which events fail: those that were running, all that it had, or none. The others run again as the same attempt. */
   readonly blames: 'running' | 'all' | 'nobody';
+  /** We have ended it because a call blocked it, so work that had not begun cannot be the cause. */
+  readonly isBlocked?: true;
 }
 
 interface OpenRun extends Run {
@@ -56,6 +58,15 @@ export class SentRuns {
 
   get hasUnstarted(): boolean {
     return this.runs > 0 && this.#runs.some((run, row) => run !== null && this.table.isWaiting(row, run.runId));
+  }
+
+  /** Whether an event's call may be what blocks the thread. One that has timed out counts until it is released. */
+  get mayBlock(): boolean {
+    if (this.table.callingTicket !== null) return false;
+    return this.#open().some(([row, { release }]) => {
+      const { started, finished } = this.table.progress(row);
+      return started > finished || release !== null;
+    });
   }
 
   add({ events, record, ended }: Run): void {
@@ -137,10 +148,12 @@ export class SentRuns {
   }
 
   /** What, other than a task, may have ended the thread. */
-  causeOf({ blames }: ThreadEnd): OtherCause {
+  causeOf({ blames, isBlocked }: ThreadEnd): OtherCause {
     if (blames === 'all') return 'load';
     if (blames === 'nobody' || this.table.calling >= 0) return 'known';
-    return this.runs === 0 ? 'none' : this.isExclusive ? 'suspect' : 'events';
+    const mayBeEvent = isBlocked ? this.mayBlock : this.runs > 0;
+    if (!mayBeEvent) return 'none';
+    return this.isExclusive ? 'suspect' : 'events';
   }
 
   /**

@@ -201,6 +201,27 @@ export class SentTasks {
     this.onEnd(callId, end);
   }
 
+  /** The longest timeout among the tasks that may be blocking the thread. Infinity: the handler's applies. */
+  blockerTimeoutMs(sent: SharesTable): number {
+    const timeouts = this.#sentTo(sent)
+      .filter((call) => mayBlock(call, sent.table))
+      .map(({ message }) => message.task.timeoutMs ?? Infinity);
+    return timeouts.length === 0 ? Infinity : timeouts.reduce((a, b) => Math.max(a, b));
+  }
+
+  /** A blocked thread has ended. The tasks that cannot have blocked it run again, without blame. */
+  excuseBystanders(sent: SharesTable): void {
+    // If no task has begun, something else blocks the thread, and may do so each time. Its tasks must not be sent again forever.
+    if (!this.#sentTo(sent).some((call) => mayBlock(call, sent.table))) return;
+    this.recall(sent);
+    for (const call of this.#sentTo(sent))
+      if (!mayBlock(call, sent.table)) this.end(call.message.callId, { type: 'interrupted' });
+  }
+
+  #sentTo(sent: SharesTable): SentCall[] {
+    return [...this.#calls.values()].filter(({ place }) => place?.sent === sent);
+  }
+
   /** @returns whether one of its tasks may have been the cause */
   onThreadEnd(thread: TaskThread | null, message: string, other: OtherCause): boolean {
     const calls = [...this.#calls].filter(([, call]) => call.place?.thread === thread);
@@ -211,4 +232,9 @@ export class SentTasks {
     }
     return calls.length > 0 && other !== 'known' && other !== 'load';
   }
+}
+
+/** Once a task has waited, we cannot see when it continues. So any task that has begun may block, unless one is known to. */
+function mayBlock({ ticket }: SentCall, { callingTicket, taskGate }: SharedTable): boolean {
+  return callingTicket === null ? !isAfter(ticket, taskGate) : ticket === callingTicket;
 }

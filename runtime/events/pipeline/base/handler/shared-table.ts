@@ -38,6 +38,8 @@ export type SlotMessage =
   | RunsMessage
   | MainResponse
   | TaskMessage
+  /** Only changes the thread's pulse, as every message does. */
+  | { readonly type: 'ping' }
   | { readonly type: 'concurrency'; readonly concurrency: number }
   /** Each call is a row, and the index of an event in its run. */
   | { readonly type: 'abort'; readonly calls: readonly (readonly [number, number])[]; readonly reason: string };
@@ -54,7 +56,7 @@ export type SlotEntry =
     }
   /** The rest of the run is returned. @param lingers  the call still runs, and keeps its row until it is `released` */
   | { readonly type: 'failed'; readonly row: number; readonly failure: Failure; readonly lingers: boolean }
-  /** `aborted`: the call has returned after its signal was aborted, so its result is left out. */
+  /** `aborted`: the call has ended after its signal was aborted, so its result is left out. */
   | { readonly type: 'returned' | 'aborted' | 'released'; readonly row: number };
 
 export interface SlotReport {
@@ -77,7 +79,9 @@ export function emittedIn({ entries }: SlotReport): readonly EmittedEvent[] {
   return emitted;
 }
 
-const [PULSE, CALLING, TASK_GATE, HEAD] = [0, 1, 2, 3];
+const [PULSE, CALLING, CALLING_TICKET, TASK_GATE, HEAD] = [0, 1, 2, 3, 4];
+/** `CALLING` holds this, a row plus one, or 0. */
+const A_TASK = -1;
 const [GATE, STARTED, FINISHED, PLAIN, ROW] = [0, 1, 2, 3, 4];
 
 /** Compares tickets, which wrap around in 32 bits. */
@@ -96,14 +100,19 @@ export class SharedTable {
     return new SharedTable(new Int32Array(new SharedArrayBuffer((HEAD + count * ROW) * Int32Array.BYTES_PER_ELEMENT)));
   }
 
-  /** Changes while the thread's event loop turns. */
+  /** Changes when the thread reads a message or begins a call. */
   get pulse(): number {
     return Atomics.load(this.memory, PULSE);
   }
 
   /** The row whose handler is on the thread's stack; -1: none is known to be. */
   get calling(): number {
-    return Atomics.load(this.memory, CALLING) - 1;
+    return Math.max(0, Atomics.load(this.memory, CALLING)) - 1;
+  }
+
+  /** The ticket of the task that has begun, and has not yet let the event loop turn; null if there is none. */
+  get callingTicket(): number | null {
+    return Atomics.load(this.memory, CALLING) === A_TASK ? Atomics.load(this.memory, CALLING_TICKET) : null;
   }
 
   /** Called before the run is posted, so the thread finds the row ready. */
@@ -166,6 +175,11 @@ export class SharedTable {
     this.memory[HEAD + row * ROW + STARTED] = started;
     this.memory[CALLING] = row + 1;
     this.beat();
+  }
+
+  enterTask(ticket: number): void {
+    this.memory[CALLING_TICKET] = ticket;
+    this.memory[CALLING] = A_TASK;
   }
 
   leave(): void {

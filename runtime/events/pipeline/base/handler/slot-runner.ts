@@ -24,6 +24,7 @@ import type { HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from './handl
 import { KeyThreads } from './key-threads.ts';
 import { MainServices } from './main-calls.ts';
 import type { Outcome } from './outcome.ts';
+import type { ThreadWork } from './pulse-watch.ts';
 import { SentRuns, type ThreadEnd } from './sent-runs.ts';
 import { SentTasks, type TaskPlace } from './sent-tasks.ts';
 import type { SharedTable, SlotMessage, SlotReport } from './shared-table.ts';
@@ -51,6 +52,7 @@ export interface HandlerThread {
 }
 
 export interface ThreadEvents {
+  readonly work: ThreadWork;
   onLoaded(unit: 'event' | 'batch'): void;
   onReport(report: SlotReport): void;
   /** The thread should get nothing more, and be ended for this reason once its events are done. */
@@ -324,9 +326,8 @@ export class SlotRunner implements HandlerRunner {
 
   #takeBack({ sent, thread }: Worker): void {
     this.tasks?.recall(sent);
-    // The content of this message does not matter. Reading it changes the thread's pulse, which tells us that the thread is no longer
-    // blocked.
-    thread?.post({ type: 'concurrency', concurrency: this.#options.concurrency });
+    // Its pulse then tells us when the thread is no longer blocked.
+    thread?.post({ type: 'ping' });
     this.#tell(sent.recall('unstarted'));
   }
 
@@ -341,6 +342,7 @@ export class SlotRunner implements HandlerRunner {
     const { sent } = worker;
     return new Promise((resolve) => {
       worker.thread = this.#options.host.start(sent.table, {
+        work: this.#workOn(sent),
         onLoaded: (unit) => {
           this.unit = unit;
           resolve(null);
@@ -353,17 +355,30 @@ export class SlotRunner implements HandlerRunner {
         },
         onEnd: (why) => {
           resolve(why);
-          const other = why === worker.overMemoryLimit ? 'events' : sent.causeOf(why);
-          const mayBeTask = this.tasks?.onThreadEnd(worker.thread, why.message, other) === true;
-          this.#forgetThread(worker);
-          this.#totals.restarts += 1;
-          this.#tell(sent.end({ ...why, mayBeTask }, this.unit));
+          this.#onThreadEnd(worker, sent, why);
         },
       });
       // The host knows only the first `concurrency`.
       const { concurrency } = this.#options;
       if (concurrency !== this.#firstConcurrency) worker.thread.post({ type: 'concurrency', concurrency });
     });
+  }
+
+  #workOn(sent: SentRuns): ThreadWork {
+    const { tasks } = this;
+    return {
+      hasTasks: () => tasks !== undefined && tasks.keysOn(sent).size > 0,
+      blockerTimeoutMs: () => (tasks === undefined || sent.mayBlock ? Infinity : tasks.blockerTimeoutMs(sent)),
+    };
+  }
+
+  #onThreadEnd(worker: Worker, sent: SentRuns, why: ThreadEnd): void {
+    if (why.isBlocked) this.tasks?.excuseBystanders(sent);
+    const other = why === worker.overMemoryLimit ? 'events' : sent.causeOf(why);
+    const mayBeTask = this.tasks?.onThreadEnd(worker.thread, why.message, other) === true;
+    this.#forgetThread(worker);
+    this.#totals.restarts += 1;
+    this.#tell(sent.end({ ...why, mayBeTask }, this.unit));
   }
 
   #send(worker: Worker): void {

@@ -3,20 +3,19 @@
  *
  * In: runs, each the next events of one key, or one batch. Out: reports, with everything that ended in the same turn. An event
  * that has waited is reported before another starts, so that a neighbor which blocks the thread cannot make it run twice.
- * A timeout aborts the event's signal and fails it at once. Its slot stays taken until the call ends, for one more timeout at
- * most. What a call returns after any abort is discarded: many libraries end early without an error then.
+ * Each call is an attempt (shared/attempt.ts). One that times out is reported as failed at once, but keeps its slot through its grace.
  */
 
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
-import { failureOf } from '../../../../../core/events/results/failure.ts';
+import { failureOf, timeoutFailure } from '../../../../../core/events/results/failure.ts';
 import type { CheckedResult, WarnOnce } from '../../../../../core/events/results/handler-result.ts';
 import { Fifo } from '../../../../../core/kit/fifo.ts';
 import { TransientMap } from '../../../../../core/kit/transient-map.ts';
 import { preciseMs } from '../../../../kit/clock.ts';
+import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../shared/attempt.ts';
 import { type StartTimer, systemClock } from '../../../shared/seams.ts';
-import type { EnterContexts } from './call-contexts.ts';
-import { CallSignal, callBatch, callEvent, handlingOf, type LoadedHandler, unitOf } from './call-handler.ts';
+import { callBatch, callEvent, handlingOf, type LoadedHandler, unitOf } from './call-handler.ts';
 import { MainCaller } from './main-calls.ts';
 import type { RunsMessage, SharedTable, SlotEntry, SlotMessage, SlotReport } from './shared-table.ts';
 import { TaskCalls } from './task-calls.ts';
@@ -43,7 +42,7 @@ export interface SlotsOptions {
   /** Gives each call its own event, unless the way to this thread has copied it. */
   readonly copy?: (event: CloudEvent) => CloudEvent;
   readonly report: (report: SlotReport) => void;
-  /** A call has outlasted its second timeout. Default: its slot is freed, and the call continues unobserved. */
+  /** A call has outlasted its grace. Default: its slot is freed, and the call continues unobserved. */
   readonly onOverdue?: () => void;
 }
 
@@ -61,27 +60,27 @@ interface SlotRun {
   /** The number of the last report that needs its result; -1: none does. */
   dueIn: number;
   startedMs: number;
+  /** When its current call began. Between calls: when the last one ended. */
+  callMs: number;
+  /** When its current call began to wait; null if it has not. */
+  waitingSinceMs: number | null;
 }
 
-interface WaitingCall {
-  /** The index of its event in the run. */
-  readonly at: number;
-  readonly signal: CallSignal;
-  stopTimer: () => void;
-  isLate: boolean;
-}
+type EventAttempt = Attempt<SlotRun, CheckedResult>;
 
 export class Slots {
   readonly unit: 'event' | 'batch';
   readonly main = new MainCaller(() => this.#report());
   readonly #options: SlotsOptions;
+  readonly #caller: Caller<SlotRun, CheckedResult>;
   readonly #tasks: TaskCalls;
   #count: number;
   readonly #now: () => number;
   readonly #queue = new Fifo<SlotRun>();
   /** Runs that keep their slot, and continue after the next report. */
   #resuming: SlotRun[] = [];
-  readonly #waiting = new TransientMap<number, WaitingCall>();
+  /** By row: the attempts whose calls have returned a promise. */
+  readonly #waiting = new TransientMap<number, EventAttempt>();
   /** The first warning of each kind about the handler's results, and those that the next report carries. */
   readonly #warned = new Set<string>();
   #warnings: Record<string, string> | undefined;
@@ -101,7 +100,16 @@ export class Slots {
     this.#options = { ...options, loaded: { ...options.loaded, callMain: this.main.call } };
     this.unit = unitOf(options.loaded);
     this.#count = this.unit === 'batch' ? 1 : options.concurrency;
-    this.#tasks = new TaskCalls({ ...options, claim: (ticket) => this.#claimTask(ticket) }, this.main.call);
+    this.#caller = {
+      kind: 'event',
+      timeoutMs: options.timeoutMs,
+      startTimer: options.startTimer,
+      enter: options.enter,
+      call: (attempt) => this.#invoke(attempt),
+      onTimeout: ({ work }, afterMs) => this.#onTimeout(work, afterMs),
+      onEnd: (attempt, ending) => this.#onEnd(attempt, ending),
+    };
+    this.#tasks = new TaskCalls({ ...options, claim: (ticket) => this.#claimTask(ticket) }, this.main);
     const { clock } = options.loaded;
     if (options.loaded.handler.runTask !== undefined && !options.loaded.declares?.tasks)
       this.#warn('tasks', 'it has runTask, but its tasks never start: declare tasks: true in defineHandler');
@@ -111,27 +119,35 @@ export class Slots {
 
   take(message: SlotMessage): void {
     this.#options.table.beat();
-    if (message.type === 'runs') return this.#enqueue(message);
-    if (message.type === 'concurrency') {
-      if (this.unit === 'event') this.#count = message.concurrency;
-      return this.#fill();
+    switch (message.type) {
+      case 'ping':
+        return;
+      case 'runs':
+        return this.#enqueue(message);
+      case 'concurrency':
+        if (this.unit === 'event') this.#count = message.concurrency;
+        return this.#fill();
+      case 'response':
+        return this.main.onResponse(message);
+      case 'abort':
+        for (const [row, at] of message.calls) this.#abort(row, at, message.reason);
+        return;
+      default:
+        if (!this.#isClosed) this.#tasks.take(message);
     }
-    if (message.type === 'response') return this.main.onResponse(message);
-    if (message.type !== 'abort') return this.#isClosed ? undefined : this.#tasks.take(message);
-    for (const [row, at] of message.calls) {
-      const call = this.#waiting.get(row);
-      if (call?.at === at || this.unit === 'batch') call?.signal.abort(new Error(message.reason));
-    }
+  }
+
+  #abort(row: number, at: number, reason: string): void {
+    const attempt = this.#waiting.get(row);
+    if (attempt === undefined) return;
+    if (attempt.work.at === at || this.unit === 'batch') attempt.abort(new Error(reason));
   }
 
   /** Aborts the running calls, reports nothing more, and closes the handler. Rejects with what its `close` throws. */
   async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#turn !== null) clearImmediate(this.#turn);
-    for (const call of this.#waiting.values()) {
-      call.stopTimer();
-      call.signal.abort(new Error('the pipeline was closed'));
-    }
+    for (const attempt of this.#waiting.values()) attempt.abandon(new Error('the pipeline was closed'));
     this.#waiting.clear();
     this.#tasks.close();
     this.main.close();
@@ -168,6 +184,8 @@ export class Slots {
         plain: 0,
         dueIn: -1,
         startedMs: 0,
+        callMs: 0,
+        waitingSinceMs: null,
       });
       from += count;
     }
@@ -218,85 +236,65 @@ export class Slots {
 
   /** @returns when the call ended; null if it waits */
   #call(run: SlotRun, startedMs: number): number | null {
-    const { table, enter } = this.#options;
-    const values = this.unit === 'event' ? run.contexts?.[run.at] : undefined;
-    const signal = new CallSignal();
+    const { table } = this.#options;
+    const attempt = new Attempt(this.#caller, run);
+    run.callMs = startedMs;
+    run.waitingSinceMs = null;
     table.enter(run.row, run.at + 1);
-    try {
-      const called = values && enter ? enter(values, () => this.#invoke(run, signal)) : this.#invoke(run, signal);
-      if (!(called instanceof Promise)) return this.#succeed(run, called, this.#timed(startedMs, null));
-      this.#await(run, { called, signal, startedMs });
-      return null;
-    } catch (error) {
-      return this.#fail(run, error, this.#timed(startedMs, null));
-    } finally {
-      table.leave();
-    }
+    attempt.run(this.unit === 'event' ? run.contexts?.[run.at] : undefined);
+    table.leave();
+    if (attempt.status !== 'running') return run.callMs;
+    run.waitingSinceMs = this.#now();
+    this.#waiting.set(run.row, attempt);
+    return null;
   }
 
-  #invoke({ deliveries, at, attempt, record }: SlotRun, signal: CallSignal): CheckedResult | Promise<CheckedResult> {
+  #invoke(call: EventAttempt): CheckedResult | Promise<CheckedResult> {
     const { loaded, copy } = this.#options;
+    const { deliveries, at, attempt, record } = call.work;
     const delivery = deliveries[at];
     if (this.unit === 'event' && delivery !== undefined)
-      return callEvent(loaded, handlingOf(delivery, attempt, signal, copy), record, this.#warn);
-    return callBatch(
-      loaded,
-      deliveries.map((one) => handlingOf(one, attempt, signal, copy)),
-      this.#warn,
-    );
+      return callEvent(loaded, handlingOf(delivery, attempt, call, copy), record, this.#warn);
+    const handlings = deliveries.map((one) => handlingOf(one, attempt, call, copy));
+    return callBatch(loaded, handlings, this.#warn);
   }
 
-  #await(
-    run: SlotRun,
-    { called, signal, startedMs }: { called: Promise<CheckedResult>; signal: CallSignal; startedMs: number },
-  ): void {
-    const { startTimer, timeoutMs } = this.#options;
-    const returnedMs = this.#now();
-    const stopTimer = startTimer(timeoutMs, () => this.#timeOut(run, call, startedMs));
-    const call: WaitingCall = { at: run.at, signal, stopTimer, isLate: false };
-    this.#waiting.set(run.row, call);
-    const end = (record: (nowMs: number) => number): void => {
-      if (this.#waiting.get(run.row) !== call) return;
-      if (call.isLate) return this.#release(run, call);
-      this.#waiting.delete(run.row);
-      stopTimer();
-      this.#continue(run, record(this.#timed(startedMs, returnedMs)));
-      this.#fill();
-    };
-    called.then(
-      (result) => end((nowMs) => (signal.isAborted ? this.#discard(run, nowMs) : this.#succeed(run, result, nowMs))),
-      (error: unknown) => end((nowMs) => this.#fail(run, error, nowMs)),
-    );
+  #onEnd(attempt: EventAttempt, ending: Ending<CheckedResult>): void {
+    if (ending.type === 'timed out') return this.#release(attempt);
+    const run = attempt.work;
+    const { row } = run;
+    const nowMs = this.#countCall(run);
+    if (ending.type === 'returned') this.#succeed(run, ending.value, nowMs);
+    else if (ending.type === 'aborted') this.#endRun(run, { type: 'aborted', row }, nowMs);
+    else this.#endRun(run, { type: 'failed', row, failure: failureOf(ending.error), lingers: false }, nowMs);
+
+    // A call that has not waited returns into the loop of `#continue`.
+    if (run.waitingSinceMs === null) return;
+    this.#waiting.delete(row);
+    this.#continue(run, nowMs);
+    this.#fill();
   }
 
-  #timeOut(run: SlotRun, call: WaitingCall, startedMs: number): void {
-    const { startTimer, timeoutMs, table, onOverdue = () => this.#release(run, call) } = this.#options;
-    const failure = { message: `took longer than ${timeoutMs} ms`, retryable: true };
-    call.isLate = true;
-    call.stopTimer = startTimer(timeoutMs, onOverdue);
-    this.#add({ type: 'failed', row: run.row, failure, lingers: true }, this.#timed(startedMs, startedMs));
-    table.finish(run.row, run.at + 1, run.plain);
+  #onTimeout(run: SlotRun, afterMs: number): void {
+    const failure = timeoutFailure(afterMs);
+    this.#endRun(run, { type: 'failed', row: run.row, failure, lingers: true }, this.#countCall(run));
     this.#report();
-    call.signal.abort(new DOMException(`the handler ${failure.message}`, 'TimeoutError'));
     this.#turn ??= setImmediate(this.#onTurn);
   }
 
-  #release({ row }: SlotRun, call: WaitingCall): void {
-    call.stopTimer();
+  /** Frees the slot of an attempt that has timed out. */
+  #release({ work: { row }, status }: EventAttempt): void {
+    const { onOverdue } = this.#options;
+    if (status === 'overdue' && onOverdue !== undefined) return onOverdue();
     this.#waiting.delete(row);
     this.#add({ type: 'released', row }, this.#now());
     this.#free();
     this.#fill();
   }
 
-  #succeed(run: SlotRun, { result, record, isHandled }: CheckedResult, nowMs: number): number {
+  #succeed(run: SlotRun, { result, record, isHandled }: CheckedResult, nowMs: number): void {
     const { row } = run;
-    const effects =
-      (result.znodes?.length ?? 0) +
-      (result.events?.length ?? 0) +
-      (result.tasks?.length ?? 0) +
-      (result.entries || result.clearsStream ? 1 : 0);
-    const isPlain = record === undefined && effects === 0 && result.replies === undefined && isHandled === undefined;
+    const isPlain = record === undefined && isHandled === undefined && !hasEffects(result);
     if (isHandled !== undefined) this.#add({ type: 'done', row, result, record, isHandled }, nowMs);
     else this.#add(isPlain ? row : { type: 'done', row, result, record }, nowMs);
     if (record !== undefined) run.record = record;
@@ -305,32 +303,25 @@ export class Slots {
     run.at = this.unit === 'batch' ? run.deliveries.length : finished;
     if (run.dueIn < this.#reports) run.plain = finished;
     this.#options.table.finish(row, finished, run.plain);
-    return nowMs;
   }
 
-  #fail(run: SlotRun, error: unknown, nowMs: number): number {
-    this.#add({ type: 'failed', row: run.row, failure: failureOf(error), lingers: false }, nowMs);
+  /** The run's current event has not succeeded, so its later events go back unstarted. */
+  #endRun(run: SlotRun, entry: SlotEntry, nowMs: number): void {
+    this.#add(entry, nowMs);
     this.#options.table.finish(run.row, run.at + 1, run.plain);
     run.at = run.deliveries.length;
-    return nowMs;
   }
 
-  /** The aborted event and the rest of its run go back, without using up an attempt. */
-  #discard(run: SlotRun, nowMs: number): number {
-    this.#add({ type: 'aborted', row: run.row }, nowMs);
-    this.#options.table.finish(run.row, run.at + 1, run.plain);
-    run.at = run.deliveries.length;
-    return nowMs;
-  }
-
-  /** Counts a call. @param returnedMs  when it began to wait; null: it did not. @returns the time */
-  #timed(startedMs: number, returnedMs: number | null): number {
+  /** Adds the run's current call to the times. @returns when it ended, which is now */
+  #countCall(run: SlotRun): number {
     const nowMs = this.#now();
+    const tookMs = nowMs - run.callMs;
+    run.callMs = nowMs;
     this.#times.calls += 1;
-    this.#times.totalMs += nowMs - startedMs;
-    if (returnedMs !== null) this.#times.waitedMs += nowMs - returnedMs;
-    this.#workedMs += nowMs - startedMs;
-    if (nowMs - startedMs > INSTANT_MS || this.#workedMs > TURN_MS) this.#mustReport = true;
+    this.#times.totalMs += tookMs;
+    if (run.waitingSinceMs !== null) this.#times.waitedMs += nowMs - run.waitingSinceMs;
+    this.#workedMs += tookMs;
+    if (tookMs > INSTANT_MS || this.#workedMs > TURN_MS) this.#mustReport = true;
     return nowMs;
   }
 
@@ -354,4 +345,8 @@ export class Slots {
     this.#reports += 1;
     this.#options.report(report);
   }
+}
+
+function hasEffects({ znodes, events, tasks, entries, clearsStream, replies }: CheckedResult['result']): boolean {
+  return Boolean(znodes?.length || events?.length || tasks?.length || entries || clearsStream || replies);
 }

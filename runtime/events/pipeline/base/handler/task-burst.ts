@@ -29,7 +29,8 @@ export class TaskBurst {
   /** Starts that have their immediates. */
   #planned = 0;
   #workedMs = 0;
-  #current: (Start & { readonly sinceMs: number }) | null = null;
+  #current: Start | null = null;
+  #currentSinceMs = 0;
   #reports: (() => void)[] = [];
 
   add(start: Start['start'], onTimed?: Start['onTimed']): void {
@@ -58,12 +59,13 @@ export class TaskBurst {
   readonly #start = (): void => {
     const next = this.#workedMs < TURN_MS ? this.#queue.shift() : undefined;
     if (next === undefined) return;
-    this.#current = { ...next, sinceMs: preciseMs() };
+    this.#current = next;
+    this.#currentSinceMs = preciseMs();
     next.start();
   };
 
   readonly #onStarted = (): void => {
-    const ms = this.#current === null ? 0 : preciseMs() - this.#current.sinceMs;
+    const ms = this.#current === null ? 0 : preciseMs() - this.#currentSinceMs;
     this.#current?.onTimed?.(ms);
     this.#current = null;
     this.#workedMs += ms;

@@ -1,22 +1,23 @@
 /**
  * The calls of `runTask`, on the handler's own thread. They take no slots of events.
  *
- * A call's end is reported once. After an abort, that is when it has returned, or else after the handler's `timeoutMs`. What it returns
- * then is discarded, and a call that still runs continues unobserved: ending its thread would interrupt all other tasks.
+ * Each call is an attempt (shared/attempt.ts). Its end is reported once its chunks and checkpoints are stored. An overdue call
+ * continues unobserved: ending its thread would interrupt all other tasks.
  */
 
 import { failureOf, RefusedError } from '../../../../../core/events/results/failure.ts';
 import { plainErrorOf, taskValueText } from '../../../../../core/events/results/task-changes.ts';
-import { type AttemptEnd, attemptFailure } from '../../../../../core/events/scheduling/task-retry.ts';
+import { type AttemptEnd, attemptFailure, attemptTimeout } from '../../../../../core/events/scheduling/task-retry.ts';
 import { parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
 import { type StoredTask, valueIn } from '../../../../../core/events/tasks/task-record.ts';
 import type { TaskContext } from '../../../../../core/hooks/tasks.ts';
+import { andThen } from '../../../../../core/hooks/topic-definition.ts';
 import { TransientMap } from '../../../../../core/kit/transient-map.ts';
+import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../shared/attempt.ts';
 import type { StartTimer } from '../../../shared/seams.ts';
-import type { EnterContexts } from './call-contexts.ts';
 import { checkState, type LoadedHandler } from './call-handler.ts';
 import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
-import type { CallMain, MainCall } from './main-calls.ts';
+import type { MainCall, MainCaller } from './main-calls.ts';
 import { TaskActivity } from './task-activity.ts';
 import { TaskBurst } from './task-burst.ts';
 import { TaskWrites } from './task-writes.ts';
@@ -42,7 +43,6 @@ export type TaskMessage = TaskCommand | { readonly type: 'tasks'; readonly comma
 
 export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = {
   name: 'task ended',
-  isOneWay: true,
 };
 
 interface TaskCallsOptions {
@@ -52,42 +52,63 @@ interface TaskCallsOptions {
   readonly startTimer: StartTimer;
   /** The handler's, for the warning about a blocked main thread. */
   readonly name?: string | undefined;
+  /** Shows the main thread which task is on this thread's stack. */
+  readonly table: { enterTask(ticket: number): void; leave(): void };
   /** @returns whether the task is still this thread's */
   readonly claim: (ticket: number) => boolean;
 }
 
 interface TaskCall {
-  readonly controller: AbortController;
-  readonly writes: TaskWrites;
-  stopTimer: () => void;
-  /** Replaces what the call returns after an abort. */
-  aborted: AttemptEnd | null;
+  readonly message: StartTask;
+  /** Its key's state, once that is checked. */
+  state: unknown;
+  /** Null until it writes a chunk or a checkpoint. */
+  writes: TaskWrites | null;
 }
+
+type TaskAttempt = Attempt<TaskCall, unknown>;
+
+const INTERRUPTED: AttemptEnd = { type: 'interrupted' };
 
 /** The handlers on the main thread share it, so the host gets a turn between the tasks of different pipelines too. */
 const burst = new TaskBurst();
 
 export class TaskCalls {
   readonly #options: TaskCallsOptions;
-  readonly #callMain: CallMain;
-  readonly #calls = new TransientMap<number, TaskCall>();
+  readonly #main: MainCaller;
+  readonly #caller: Caller<TaskCall, unknown>;
+  readonly #attempts = new TransientMap<number, TaskAttempt>();
   /** The tickets of the calls that wait in the burst, by call. */
   readonly #queued = new Map<number, number>();
   readonly #activity: TaskActivity;
 
-  constructor(options: TaskCallsOptions, callMain: CallMain) {
+  constructor(options: TaskCallsOptions, main: MainCaller) {
     this.#options = options;
-    this.#callMain = callMain;
+    this.#main = main;
     this.#activity = new TaskActivity(options.name ?? 'a handler');
+    this.#caller = {
+      kind: 'task',
+      timeoutMs: options.timeoutMs,
+      startTimer: options.startTimer,
+      enter: options.enter,
+      prepare: (call) => this.#readState(call),
+      call: (attempt) => this.#invoke(attempt),
+      onEnd: ({ work }, ending) => this.#onEnd(work, ending),
+    };
   }
 
   take(message: TaskMessage): void {
-    for (const command of message.type === 'tasks' ? message.commands : [message]) {
-      const { callId } = command;
-      if (command.type === 'start task') this.#enqueue(command);
-      else if (this.#queued.delete(callId)) this.#report(callId, { type: 'interrupted' });
-      else this.#abort(callId, new DOMException(command.reason, 'AbortError'), { type: 'interrupted' });
-    }
+    if (message.type === 'start task') this.#enqueue(message);
+    else if (message.type === 'abort task') this.#abort(message.callId, message.reason);
+    else for (const command of message.commands) this.take(command);
+  }
+
+  close(): void {
+    this.#queued.clear();
+    this.#activity.close();
+    for (const attempt of this.#attempts.values())
+      attempt.abandon(new DOMException('the pipeline was closed', 'AbortError'));
+    this.#attempts.clear();
   }
 
   #enqueue(message: StartTask & { readonly ticket: number }): void {
@@ -98,95 +119,99 @@ export class TaskCalls {
       // It was aborted, or was taken back and has come again with a new ticket.
       if (this.#queued.get(callId) !== ticket) return;
       this.#queued.delete(callId);
-      if (isOurs) this.#start(message);
+      if (isOurs) this.#start(message, ticket);
     };
     this.#queued.set(callId, ticket);
     // The order of a test's calls must not depend on real time.
     if (loaded.clock.isVirtual) start();
-    else burst.add(start, this.#activity.onTimed);
+    else burst.add(start, this.#onFirstWait);
   }
 
-  close(): void {
-    this.#queued.clear();
-    this.#activity.close();
-    for (const { controller, stopTimer } of this.#calls.values()) {
-      stopTimer();
-      controller.abort(new DOMException('the pipeline was closed', 'AbortError'));
-    }
-    this.#calls.clear();
-  }
-
-  #start(message: StartTask): void {
-    const { callId, task } = message;
-    const { timeoutMs = this.#options.timeoutMs } = task;
-    const controller = new AbortController();
-    const stopTimer = this.#options.startTimer(timeoutMs, () => {
-      const why = `took longer than ${timeoutMs} ms`;
-      this.#abort(callId, new DOMException(`the task ${why}`, 'TimeoutError'), attemptFailure('timeout', why));
-    });
-    const writes = new TaskWrites(
-      callId,
-      this.#callMain,
-      { clock: this.#options.loaded.clock, startTimer: this.#options.startTimer },
-      (error) => this.#abort(callId, error, unstored(error)),
-    );
-    if (message.hasWritten) writes.reset();
-    this.#calls.set(callId, { controller, writes, stopTimer, aborted: null });
+  #start(message: StartTask, ticket: number): void {
+    const attempt = new Attempt(this.#caller, { message, state: undefined, writes: null }, message.task.timeoutMs);
+    if (message.hasWritten) this.#writesOf(attempt).reset();
+    this.#attempts.set(message.callId, attempt);
     this.#activity.onStart();
-    void this.#call(message, controller.signal, writes)
-      .then(returned, thrown)
-      .then((end) => this.#end(callId, end));
+    this.#options.table.enterTask(ticket);
+    attempt.run(message.contexts);
   }
 
-  async #call(
-    { task, record, resumed, contexts }: StartTask,
-    signal: AbortSignal,
-    writes: TaskWrites,
-  ): Promise<unknown> {
-    const { loaded, enter } = this.#options;
-    const { handler } = loaded;
-    const { id, name, key, attempt } = task;
-    const what = `the stored state of key ${JSON.stringify(key)}`;
+  readonly #onFirstWait = (afterMs: number): void => {
+    this.#options.table.leave();
+    this.#activity.onTimed(afterMs);
+  };
+
+  #readState(call: TaskCall): unknown {
+    const { record, task } = call.message;
+    const what = `the stored state of key ${JSON.stringify(task.key)}`;
+    return andThen(checkState(this.#options.loaded.state, parseKeyRecord(record).state, what), (state) => {
+      call.state = state;
+    });
+  }
+
+  #invoke(attempt: TaskAttempt): unknown {
+    const { handler, declares, get } = this.#options.loaded;
+    if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');
+    const { task, resumed } = attempt.work.message;
+    const { id, name, key } = task;
     const context: TaskContext & Pick<LoadedHandler, 'get'> = {
       id,
-      signal,
-      attempt,
-      state: await checkState(loaded.state, parseKeyRecord(record).state, what),
-      entries: loaded.declares?.entries ? entriesOf(key, this.#callMain) : UNDECLARED_ENTRIES,
+      signal: attempt.signal,
+      attempt: task.attempt,
+      state: attempt.work.state,
+      entries: declares?.entries ? entriesOf(key, this.#main.call) : UNDECLARED_ENTRIES,
       resumed: valueIn(resumed),
-      checkpoint: writes.checkpoint,
-      write: writes.write,
-      get: loaded.get,
+      checkpoint: (value) => this.#writesOf(attempt).checkpoint(value),
+      write: (chunk) => this.#writesOf(attempt).write(chunk),
+      get,
     };
-    signal.throwIfAborted();
-    if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');
-    const run = (): unknown => handler.runTask?.({ name, key, data: valueIn(task.data) }, context);
-    return await (contexts && enter ? enter(contexts, run) : run());
+    return handler.runTask({ name, key, data: valueIn(task.data) }, context);
   }
 
-  #abort(callId: number, reason: Error, end: AttemptEnd): void {
-    const call = this.#calls.get(callId);
-    if (call === undefined || call.aborted !== null) return;
-    call.aborted = end;
-    call.stopTimer();
-    call.stopTimer = this.#options.startTimer(this.#options.timeoutMs, () => this.#end(callId, end));
-    call.controller.abort(reason);
+  #writesOf(attempt: TaskAttempt): TaskWrites {
+    const call = attempt.work;
+    if (call.writes !== null) return call.writes;
+    const { loaded, startTimer } = this.#options;
+    const time = { clock: loaded.clock, startTimer };
+    call.writes = new TaskWrites(call.message.callId, this.#main.call, time, (error) => attempt.abort(error));
+    if (attempt.status !== 'running') call.writes.close(() => {});
+    return call.writes;
   }
 
-  #end(callId: number, end: AttemptEnd): void {
-    const call = this.#calls.get(callId);
-    if (call === undefined) return;
-    this.#calls.delete(callId);
+  #abort(callId: number, reason: string): void {
+    if (this.#queued.delete(callId)) this.#report(callId, INTERRUPTED);
+    else this.#attempts.get(callId)?.abort(new DOMException(reason, 'AbortError'));
+  }
+
+  #onEnd({ message: { callId }, writes }: TaskCall, ending: Ending<unknown>): void {
+    this.#attempts.delete(callId);
     this.#activity.onEnd();
-    call.stopTimer();
-    call.writes.close(() => {
-      const { failure } = call.writes;
-      this.#report(callId, call.aborted ?? (failure ? unstored(failure) : end));
+    const end = endOf(ending);
+    if (writes === null) return this.#report(callId, end);
+    writes.close(() => {
+      const { failure } = writes;
+      // A timeout or an abort that came before the refusal stays the cause.
+      const hasOtherCause = 'reason' in ending && ending.reason !== failure;
+      this.#report(callId, failure === null || hasOtherCause ? end : unstored(failure));
     });
   }
 
   #report(callId: number, end: AttemptEnd): void {
-    burst.report(() => void this.#callMain(TASK_ENDED, { callId, end }).catch(() => {})); // closed
+    burst.report(() => this.#main.tell(TASK_ENDED, { callId, end }));
+  }
+}
+
+/** The ending as plain data, for the main thread. */
+function endOf(ending: Ending<unknown>): AttemptEnd {
+  switch (ending.type) {
+    case 'returned':
+      return returned(ending.value);
+    case 'threw':
+      return thrown(ending.error);
+    case 'timed out':
+      return attemptTimeout(ending.afterMs);
+    case 'aborted':
+      return INTERRUPTED;
   }
 }
 

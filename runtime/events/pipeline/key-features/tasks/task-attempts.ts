@@ -1,5 +1,6 @@
 /**
- * The life of a task's attempt, from top to bottom: it takes a slot, runs, and ends in an outcome or a retry (E192).
+ * The main thread's side of a task's attempt: it takes a slot, is sent to its thread, and ends in an outcome or a retry (E192).
+ * The call itself, with its signal and its timeout, is in shared/attempt.ts.
  *
  *     begin ──▶ (its start is recorded) ──▶ run ──▶ end ─┬─▶ outcome
  *                                            ▲           └─▶ its progress is committed ──▶ it waits in the store again
@@ -33,6 +34,7 @@ import {
 } from '../../../../../core/events/scheduling/task-retry.ts';
 import { type StoredTask, type TaskProgress, taskEvent } from '../../../../../core/events/tasks/task-record.ts';
 import { CauseLog } from '../../../shared/pipeline-log.ts';
+import { RetryLog } from '../../../shared/retry-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
@@ -65,7 +67,7 @@ interface Attempt {
   isRunning: boolean;
   /** Its partition has been handed over. */
   isDetached: boolean;
-  /** Then a timeout is not the task's fault. */
+  /** Whether it had to wait for disk space. If so, a timeout uses no attempt. */
   hasWaitedForDisk: boolean;
   abortedBy: AbortCause | null;
   /** Lets the suspects of other pipelines run. */
@@ -109,6 +111,7 @@ export class TaskAttempts {
   readonly #group = new CrashGroup();
   readonly #options: TaskAttemptsOptions;
   readonly #causes: CauseLog;
+  readonly #retries: RetryLog;
   readonly #byCall = new Map<number, Attempt>();
   readonly #byRef = new Map<string, Attempt>();
   /** They have a slot, and wait for their thread. */
@@ -126,6 +129,7 @@ export class TaskAttempts {
   constructor(options: TaskAttemptsOptions) {
     this.#options = options;
     this.#causes = new CauseLog(options.seams.log);
+    this.#retries = new RetryLog(options.seams.log);
     options.sent.onEnd = (callId, end) => this.#end(this.#byCall.get(callId), end);
     options.signal.addEventListener('abort', () => {
       for (const release of this.#claims) release();
@@ -427,7 +431,7 @@ export class TaskAttempts {
   /** The call may have returned while its abort was on the way. The abort counts. */
   #end(attempt: Attempt | undefined, given: AttemptEnd, lingersMs?: number): void {
     if (attempt === undefined) return;
-    const isExcused = attempt.hasWaitedForDisk && given.type === 'failed' && given.error.code === 'timeout';
+    const isExcused = attempt.hasWaitedForDisk && given.type === 'failed' && given.failure.isTimeout;
     const end: AttemptEnd = isExcused ? { type: 'interrupted' } : given;
     const { queue, seams, onFree } = this.#options;
     const { task, abortedBy } = attempt;
@@ -473,7 +477,9 @@ export class TaskAttempts {
 
   #concludeAttempt(task: StoredTask, end: AttemptEnd): void {
     const { retry, seams } = this.#options;
-    this.conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
+    const verdict = afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() });
+    if (end.type === 'failed' && verdict.retry) this.#retries.onRetry(describe(task), end.failure, verdict.retry);
+    this.conclude(task, verdict);
   }
 
   #countCall(ms: number): void {

@@ -5,6 +5,7 @@ import {
   UnavailableError,
 } from '../../../../../core/events/results/failure.ts';
 import { decideAfterFailure, type FailedAttempt } from '../../../../../core/events/scheduling/poison.ts';
+import { pauseMsOf } from '../../../../../core/events/scheduling/shared-limiter.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const poison = suite('core/events/scheduling/poison');
@@ -14,7 +15,7 @@ const failure = failureOf(new Error('no'));
 
 function decide(failed: Partial<FailedAttempt>, attempts = 3) {
   return decideAfterFailure(
-    { attempt: 1, together: 1, failure, chance: 0, nowMs: 0, outage: null, ...failed },
+    { kind: 'event', attempt: 1, together: 1, failure, chance: 0, nowMs: 0, outage: null, ...failed },
     { retry: { ...retry, attempts, unavailableMs: 60_000 }, onPoison: 'park' },
   );
 }
@@ -68,6 +69,21 @@ poison('a failure may ask for a longer delay, up to an hour', () => {
   assert.equal(fateAfter(5000, 2), { type: 'retry', delayMs: 5000, attempt: 1 });
   assert.equal(fateAfter(5), { type: 'retry', delayMs: 100, attempt: 2 });
   assert.equal(fateAfter(1e12), { type: 'retry', delayMs: 3_600_000, attempt: 2 });
+});
+
+poison('a task may ask for a year, unless that pauses other calls, and a delay that is cut says so', () => {
+  const [HOUR, YEAR] = [3_600_000, 366 * 86_400_000];
+  for (const [kind, error, atMs, cutToMs] of [
+    ['task', new RetryLaterError('busy', 12 * HOUR), 12 * HOUR, undefined],
+    ['task', new RetryLaterError('busy', Infinity), YEAR, YEAR],
+    ['task', new UnavailableError('down', { retryAfterMs: 12 * HOUR }), HOUR, HOUR],
+    ['event', new RetryLaterError('busy', HOUR), HOUR, undefined],
+    ['event', new RetryLaterError('busy', 12 * HOUR), HOUR, HOUR],
+  ] as const) {
+    const made = decide({ kind, failure: failureOf(error) });
+    assert.equal(made.type === 'retry' && [made.atMs, made.cutToMs], [atMs, cutToMs]);
+  }
+  assert.is(pauseMsOf(failureOf(new UnavailableError('down', { retryAfterMs: 12 * HOUR }))), HOUR);
 });
 
 poison('a failure that is not retryable is not retried', () => {

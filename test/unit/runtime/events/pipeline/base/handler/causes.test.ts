@@ -6,11 +6,7 @@ import { identityOf, isNewlyEmitted } from '../../../../../../../core/events/top
 import { NonRetryableError } from '../../../../../../../core/hooks/index.ts';
 import { defineWorkflow } from '../../../../../../../plugins/workflow/index.ts';
 import { testTopology } from '../../../../../../../runtime/app/testing/test-topology.ts';
-import {
-  CallSignal,
-  callEvent,
-  handlingOf,
-} from '../../../../../../../runtime/events/pipeline/base/handler/call-handler.ts';
+import { callEvent, handlingOf } from '../../../../../../../runtime/events/pipeline/base/handler/call-handler.ts';
 import { systemClock } from '../../../../../../../runtime/events/shared/seams.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
 
@@ -30,7 +26,7 @@ async function call(
 ) {
   const handler = { handle: () => returned, onTimer: () => returned };
   const loaded = { pipeline, handler, state: true, clock: { ...systemClock, now: () => nowMs } } as const;
-  const checked = await callEvent(loaded, handlingOf(delivery, 1, new CallSignal()), record, () => {});
+  const checked = await callEvent(loaded, handlingOf(delivery, 1, new AbortController()), record, () => {});
   const defaults = { id: 'none', source: `/pipelines/${pipeline}`, time: new Date(nowMs).toISOString() };
   const events = (checked.result.events ?? []).map(({ event }) => completeEvent(event, defaults));
   return { events, event: events[0] ?? ORDER, record: checked.record ?? null };
