@@ -131,6 +131,9 @@ function endCancel(turn: Turn, job: Job, input: OutcomeInput): void {
 
 function endFailure(turn: Turn, job: Job, { outcome }: OutcomeInput): void {
   job.onFailure = ended(turn, job.onFailure, outcome);
+  const { error } = outcome;
+  if (error === undefined || error.code === 'cancelled' || error.code === SKIPPED) return;
+  turn.warnings.push(['failed onFailure', `onFailure has failed: ${job.onFailure.error}`, error]);
 }
 
 /** Counts the attempts of a task that ended without succeeding or failing. Its last attempt does not count. */

@@ -39,6 +39,7 @@ import { obeyParent, tellParent } from './life/parent.ts';
 import { rememberEvent, skipRepeat } from './life/repeats.ts';
 import { askForResult, giveResults } from './life/results.ts';
 import { beginNext, keepsEventForNext, recordStart } from './life/starts.ts';
+import { watchFailure } from './life/step-failures.ts';
 import { Turn } from './life/turn.ts';
 import { awaitNextUndoAttempt, endUndo, findUndo, tryHeldUndo } from './life/undo.ts';
 import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
@@ -202,8 +203,10 @@ export class WorkflowHandler {
   async onTask(outcome: TaskOutcome<unknown, TaskData>, call: Call): Promise<TypedResult> {
     if (stateIn(call)?.status !== 'running') return { events: orphanCancels(outcome) };
     return await this.#turn(call, async (turn) => {
+      const logFailure = watchFailure(turn, outcome);
       this.#recordOutcome(turn, outcome);
       await turn.proceed();
+      logFailure?.();
     });
   }
 

@@ -10,6 +10,7 @@
  * moves, the call is detached: it keeps running, and the partition's next owner takes its end (E357).
  */
 
+import type { StateView } from '../../../../../core/events/entries/state-view.ts';
 import {
   DISK_HOLD_MS,
   runningTasksFor,
@@ -32,7 +33,7 @@ import {
   isSuspect,
   type TaskVerdict,
 } from '../../../../../core/events/scheduling/task-retry.ts';
-import { type StoredTask, type TaskProgress, taskEvent } from '../../../../../core/events/tasks/task-record.ts';
+import { type PlainError, type StoredTask, type TaskProgress, taskEvent } from '../../../../../core/events/tasks/task-record.ts';
 import { CauseLog } from '../../../shared/pipeline-log.ts';
 import { RetryLog } from '../../../shared/retry-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
@@ -77,6 +78,7 @@ interface Attempt {
 interface TaskAttemptsOptions {
   readonly pipeline: string;
   readonly step: StepName;
+  readonly view: StateView | undefined;
   readonly retry: EventRetryPolicy;
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
@@ -507,12 +509,20 @@ export class TaskAttempts {
     if (end === undefined) return this.#update(task, progress);
     if (end.type === 'failed') {
       this.counts.failed += 1;
-      // A cancel is deliberate, so it needs no warning.
-      if (task.request === undefined || end.error.code !== 'cancelled')
-        this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...end.error });
+      this.#logLastFailure(task, end.error);
     }
     outcomes.end(task, { progress, end });
     queue.onChanged(task.key);
+  }
+
+  #logLastFailure(task: StoredTask, error: PlainError): void {
+    const { view = {}, step } = this.#options;
+    const isRequest = task.request !== undefined;
+    // A cancel is deliberate, so it needs no warning.
+    if (isRequest && error.code === 'cancelled') return;
+    // A job or a workflow logs the failure itself, and says what it means for the run.
+    if (!isRequest && 'showsRuns' in view) return;
+    this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...error });
   }
 
   #update(task: StoredTask, progress: Partial<TaskProgress>, onSettled?: (isApplied: boolean) => void): void {

@@ -9,6 +9,7 @@
  * `eager` task may begin before its record: see eager-starts.ts.
  */
 
+import type { StateView } from '../../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../../core/events/envelope/key-selection.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
@@ -56,6 +57,7 @@ const SUSPECTS_MS = 1000;
 interface TasksOptions {
   readonly pipeline: string;
   readonly step: StepName;
+  readonly view: StateView | undefined;
   readonly retry: EventRetryPolicy;
   readonly timeoutMs: number;
   readonly intake: TaskIntake;
