@@ -10,13 +10,13 @@
  * moves, the call is detached: it keeps running, and the partition's next owner takes its end (E357).
  */
 
-import type { StateView } from '../../../../../core/events/entries/state-view.ts';
 import {
   DISK_HOLD_MS,
   runningTasksFor,
   SMALL_DISK_BYTES,
   unwrittenBytesFor,
 } from '../../../../../core/events/disk/disk-level.ts';
+import type { StateView } from '../../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../../core/events/envelope/event-times.ts';
 import type { CallEnd, CallWrite } from '../../../../../core/events/scheduling/call-note.ts';
 import type { EventRetryPolicy } from '../../../../../core/events/scheduling/poison.ts';
@@ -33,7 +33,12 @@ import {
   isSuspect,
   type TaskVerdict,
 } from '../../../../../core/events/scheduling/task-retry.ts';
-import { type PlainError, type StoredTask, type TaskProgress, taskEvent } from '../../../../../core/events/tasks/task-record.ts';
+import {
+  type PlainError,
+  type StoredTask,
+  type TaskProgress,
+  taskEvent,
+} from '../../../../../core/events/tasks/task-record.ts';
 import { CauseLog } from '../../../shared/pipeline-log.ts';
 import { RetryLog } from '../../../shared/retry-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
