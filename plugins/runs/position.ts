@@ -5,8 +5,6 @@ import { hasEnded, labelOf, type RunPhase, type StepRecord, type WorkflowRun } f
 
 /** Begins the name of an undo in `steps`. */
 export const UNDO_OF = 'the undo of ';
-/** Matches the message of workflow/replay/fit.ts that advises a retry with a version. */
-const VERSION_ADVICE = /^the code .*, retry it with version (\d+)$/;
 const NAMES_MAX = 20;
 export const ERROR_CHARS_MAX = 300;
 
@@ -25,7 +23,8 @@ export interface RunPosition {
   readonly isChild?: true | undefined;
 }
 
-export function positionOf(run: WorkflowRun | undefined): RunPosition | undefined {
+/** @param retryVersion  what its committed hold advises. An unhandled cancel may have ended that hold */
+export function positionOf(run: WorkflowRun | undefined, retryVersion: number | undefined): RunPosition | undefined {
   if (run?.phase === undefined) return undefined;
   const steps = hasEnded(run) ? [] : run.steps;
   const open = steps.filter(isOpen).sort((a, b) => Number(b.isHeld === true) - Number(a.isHeld === true));
@@ -36,7 +35,7 @@ export function positionOf(run: WorkflowRun | undefined): RunPosition | undefine
     steps: firstNames(open.map(placeOf)),
     undos: firstNames(toUndo.reverse().map(({ name }) => name)),
     error: error?.slice(0, ERROR_CHARS_MAX),
-    retryVersion: advisedVersionOf(run),
+    retryVersion: run.phase === 'held' ? retryVersion : undefined,
     isChild: isOwned(run.event) || undefined,
   };
 }
@@ -51,12 +50,6 @@ export function causeOf(error: string, key: string): string {
     .replace(word, '…')
     .replace(/ \(number \d+\)/g, '')
     .replace(/[\w-]+/g, (found) => (found.replace(/\D/g, '').length > 3 ? '…' : found));
-}
-
-/** A parent's error quotes that of its child, whose advice is not for the parent. */
-function advisedVersionOf({ phase, error = '' }: WorkflowRun): number | undefined {
-  const [, version] = VERSION_ADVICE.exec(error) ?? [];
-  return phase === 'held' && version !== undefined ? Number(version) : undefined;
 }
 
 function isOpen({ status, undo }: StepRecord): boolean {

@@ -32,6 +32,8 @@ export interface RunReader {
   endDependsOn?(key: CurrentKey, run: number): Reading['dependsOn'];
   /** The starts that the key has handled. */
   startsOf(key: CurrentKey): KeyStarts;
+  /** The version that the hold of the key's run advises for a retry. */
+  retryVersionOf?(key: CurrentKey): number | undefined;
   /** From what is committed. Undefined if the key's state is not a run. */
   listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
 }
@@ -82,7 +84,7 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
       return { value: run && { status: run.status, phase: run.phase } };
     }
     case 'position':
-      return { value: positionOf(reader.current(key, eventsOf(key))) };
+      return { value: positionOf(reader.current(key, eventsOf(key)), reader.retryVersionOf?.(key)) };
     case 'listing':
       return { value: listingOf(reader, key) };
     case 'result':
@@ -103,8 +105,12 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
 
 function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
   const listed = reader.listed(key);
-  const run = listed && reader.current(key, []);
-  return listed && { row: rowOf(key.key, run, listed.labels, listed.actions), position: positionOf(run) };
+  if (listed === undefined) return undefined;
+  const run = reader.current(key, []);
+  return {
+    row: rowOf(key.key, run, listed.labels, listed.actions),
+    position: positionOf(run, reader.retryVersionOf?.(key)),
+  };
 }
 
 /** The first read picks the run, and later ones stay with it, whatever is started meanwhile. */

@@ -4,25 +4,14 @@
  * visible, because you can still act on it.
  */
 
-import { messageOf } from './errors.ts';
 import type { WorkflowRun } from './run-state.ts';
 
-const ERROR_CHARS_MAX = 1000;
 export const REDRIVE_ADVICE = 'has a start that was refused: redrive its dead letter, or start it again';
 
 /** The part of a run's head that says why its key's latest start is a dead letter, and since when. */
-export interface Refusal extends Pick<WorkflowRun, 'status'> {
-  deadStart?: string | undefined;
-  refusedAtMs?: number | undefined;
-}
-
-export function noteRefusal(head: Refusal, error: unknown, nowMs: number): void {
-  head.deadStart = messageOf(error).slice(0, ERROR_CHARS_MAX);
-  head.refusedAtMs = nowMs;
-}
-
-export function clearRefusal(head: Refusal): void {
-  if (head.deadStart !== undefined) Object.assign(head, { deadStart: undefined, refusedAtMs: undefined });
+export interface Refusal extends Readonly<Pick<WorkflowRun, 'status'>> {
+  readonly deadStart?: string | undefined;
+  readonly refusedAtMs?: number | undefined;
 }
 
 export function showsRefusal({ refusedAtMs, status }: Refusal): boolean {

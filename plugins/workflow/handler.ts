@@ -1,56 +1,55 @@
 /**
  * A workflow as a handler: a step is a task, its record is an entry, and the run's status is a label. Each method records what has
- * happened to the run, and turn.ts continues from there.
+ * happened to the run, and life/proceed.ts continues from there.
  *
  * A key has four timers: `continue` for its next deadline, `forget` after its end, and the older forms of `retry` and `cancel`.
  */
 
 import {
   type CloudEvent,
-  type EmittedEvent,
   type FailedCall,
   type HandlerContext,
-  type Handling,
-  type KeyAccess,
   NonRetryableError,
   type Task,
   type TaskContext,
   type TaskOutcome,
-  type TaskPause,
   type Timer,
   type TypedResult,
   traceOf,
 } from '../../core/hooks/index.ts';
 import { skipped } from '../runs/attempts.ts';
-import { COMMANDS, commandOfEvent, commandOfTimer, isCommand, isCommandFor, storedAtMsOf } from '../runs/commands.ts';
+import { commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { WithGet } from '../runs/context.ts';
-import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
-import { noteRefusal, showsRefusal } from '../runs/refused-start.ts';
-import { hasEnded, idOf, labelOf, ON_FAILURE, type WorkflowRun } from '../runs/run-state.ts';
+import { showsRefusal } from '../runs/refused-start.ts';
+import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
-import { obey } from './life/commands.ts';
-import { addEarlyEvent, expireEarlyEvents, keepEvent } from './life/early-events.ts';
-import { awaitNewerCode, lookForNewerCode } from './life/newer-runs.ts';
+import type { StoredState } from './earlier-releases/formats.ts';
+import { isRetried } from './earlier-releases/label-retry.ts';
+import { giveResults } from './earlier-releases/result-requests.ts';
+import type { HandlerCall } from './inputs.ts';
+import { applyRetry, obey } from './life/commands.ts';
+import { reportIgnored, takeEvent, takeEventAlone, takeRefusedStart } from './life/events.ts';
+import { awaitNewerCode } from './life/newer-runs.ts';
 import { onFailureStep } from './life/on-failure.ts';
-import { obeyParent, tellParent } from './life/parent.ts';
-import { rememberEvent, skipRepeat } from './life/repeats.ts';
-import { askForResult, giveResults } from './life/results.ts';
-import { beginNext, keepsEventForNext, recordStart } from './life/starts.ts';
+import { tellParent } from './life/parent.ts';
+import { proceed } from './life/proceed.ts';
+import { beginNext } from './life/starts.ts';
 import { watchFailure } from './life/step-failures.ts';
+import { orphanCancels, recordOutcome } from './life/task-outcomes.ts';
+import { takeFailedTimer, takeTimer } from './life/timers.ts';
 import { Turn } from './life/turn.ts';
-import { awaitNextUndoAttempt, endUndo, findUndo, tryHeldUndo } from './life/undo.ts';
-import { noteDeadTimer, passTimer } from './old-rules/dead-letter.ts';
+import { awaitNextUndoAttempt, findUndo } from './life/undo.ts';
 import { type CachedRun, RunCache } from './replay/cache.ts';
 import type { Workflow } from './replay/replay.ts';
-import { cancelOfOrphan, hearChild } from './steps/child.ts';
-import { endCall } from './steps/send.ts';
-import { endStep, Step } from './steps/step.ts';
+import { Step } from './steps/step.ts';
+import { isHead, type RunHead } from './stored/head.ts';
 import { BrokenInvariant, watchInvariants } from './stored/invariants.ts';
-import { isRetried, rowOf, rulesOf } from './stored/phases.ts';
-import type { Run, RunHead, StoredStep, TaskData } from './stored/run.ts';
+import { rowOf, rulesOf } from './stored/phases.ts';
+import type { StoredStep, TaskData } from './stored/records.ts';
+import type { Run } from './stored/run.ts';
 
 const NOT_AWAITED = 'its run no longer waits for it';
 /** The cached run may be ahead of its commits, or have an outcome that a rebalance has discarded. Only the next turn can tell. */
@@ -60,7 +59,8 @@ const OUT_OF_DATE =
 const TEST_REPLAY_STEPS_MAX = 200;
 const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null } } as const;
 
-type Call = Handling & KeyAccess & Partial<TaskPause>;
+type Action = (turn: Turn) => void | Promise<void>;
+type FailureResult = TypedResult & { handled?: boolean };
 
 export class WorkflowHandler {
   readonly #workflow: Workflow;
@@ -80,50 +80,27 @@ export class WorkflowHandler {
     catchRejections();
   }
 
-  async handle(event: CloudEvent, call: Call): Promise<TypedResult> {
+  async handle(event: CloudEvent, call: HandlerCall): Promise<TypedResult> {
     if (this.#skips(call)) return {};
-    const state = stateIn(call);
-    // With `restart`, the key also remembers an event that it ignores. Otherwise a repeat would reach its next run.
-    const needsTurn = event.type === this.#workflow.startOn || isCommand(event) || this.#workflow.restart;
-    if (!needsTurn && state !== undefined && hasEnded(state) && rowOf(state).event === 'ignore') {
-      this.#ignore(event, call);
+    if (this.#isTooLate(event, stateIn(call))) {
+      reportIgnored(event, this.#warn.bind(this, call.key));
       return {};
     }
-    return await this.#turn(call, async (turn) => {
-      const { head, nowMs } = turn.run;
-      if (head.status === 'not-started') expireEarlyEvents(turn);
-      if (!(await this.#record(turn, event, call))) await addEarlyEvent(turn, event, storedAtMsOf(call, nowMs));
-      else if (hasEnded(head) || (head.stuck?.hasLetter && head.stuck.rejectsCallers)) {
-        if (event.type === this.#workflow.startOn) turn.answer();
-      } else if (head.status === 'running') await turn.proceed();
-      rememberEvent(turn, event);
-    });
+    if (event.type === this.#workflow.startOn && !isOwned(event)) this.#explainOldRules();
+    return await this.#turn(call, (turn) => takeEvent(turn, event, call));
   }
 
-  #skips(call: Call): boolean {
+  /** Whether the run ignores the event, so that we need not load it. */
+  #isTooLate(event: CloudEvent, state: StoredState | undefined): boolean {
+    const { startOn, restart } = this.#workflow;
+    if (state === undefined || !hasEnded(state)) return false;
+    if (event.type === startOn || isCommand(event)) return false;
+    // With `restart`, the key also remembers an event that it ignores. Otherwise a repeat would reach its next run.
+    return !restart && rowOf(state).event === 'ignore';
+  }
+
+  #skips(call: HandlerCall): boolean {
     return isCommand(call.event) && !isCommandFor(call, this.#context.pipelineNames ?? [this.#context.pipeline]);
-  }
-
-  /** @returns false for an event that the run has to keep for a wait */
-  async #record(turn: Turn, event: CloudEvent, call: Call): Promise<boolean> {
-    if (skipRepeat(turn, event)) return true;
-    const { startOn, cancelOn } = this.#workflow;
-    const { run, replies } = turn;
-    const { type } = event;
-    const { run: wanted }: { readonly run?: number } = propertiesOf(event.data);
-    // Before the start, `cancelOn` is an early event.
-    const command = commandOfEvent(call, run.phase === 'empty' ? undefined : cancelOn);
-    if (type === startOn && !isOwned(event)) this.#explainOldRules();
-    if (type === startOn) await recordStart(turn, event, call);
-    else if (type === COMMANDS.result) await askForResult(turn, call.replyLater() ?? '', wanted, call.entries);
-    else if (command !== null && isOwned(event)) obeyParent(turn, command, event, call.replyLater());
-    else if (command !== null) {
-      const hasActed = obey(turn, command);
-      if (isCommand(event)) replies.push({ to: call.replyLater(), reply: hasActed });
-      else if (!hasActed) this.#ignore(event, call);
-    } else if (run.row.event === 'ignore' && !keepsEventForNext(run)) this.#ignore(event, call);
-    else return false;
-    return true;
   }
 
   #explainOldRules(): void {
@@ -135,36 +112,18 @@ export class WorkflowHandler {
     );
   }
 
-  #ignore({ type }: CloudEvent, { key }: Call): void {
-    this.#warn(key, `late ${type}`, `event ${JSON.stringify(type)} is ignored: the run has ended`);
-  }
-
-  async onTimer(timer: Timer, call: Call): Promise<TypedResult> {
+  async onTimer(timer: Timer, call: HandlerCall): Promise<TypedResult> {
     const state = stateIn(call);
-    if (state === undefined || (timer.name === 'forget' && hasEnded(state) && !isRetried(state, call.labels)))
-      return FORGOTTEN;
-    return await this.#turn(call, async (turn) => {
-      const { head, nowMs, rules } = turn.run;
-      const command = commandOfTimer(timer);
-      turn.timer = timer;
-      if (command !== null) obey(turn, command);
-      else if (rules.stopsByLetter) passTimer(turn.cached);
-      else if (head.stuck?.undo && !head.stuck.lookAfterMs) await tryHeldUndo(turn.cached);
-      else lookForNewerCode(turn);
-      if (head.status === 'not-started') expireEarlyEvents(turn);
-      else if (head.status === 'running') await turn.proceed();
-      else {
-        // A repair has ended the run.
-        turn.timers.forget = { at: (head.endedAtMs ?? nowMs) + this.#workflow.keepMs };
-        turn.answer();
-      }
-    });
+    if (state === undefined) return FORGOTTEN;
+    const isOver = hasEnded(state) && !isRetried(state, call.labels);
+    if (isOver && timer.name === 'forget') return FORGOTTEN;
+    return await this.#turn(call, (turn) => takeTimer(turn, timer, commandOfTimer(timer)));
   }
 
   async runTask({ key, data }: Task<TaskData>, task: WithGet<TaskContext>): Promise<unknown> {
     const { signal, attempt, entries } = task;
     const state = stateIn(task);
-    if (state?.status !== 'running' || 'steps' in state) throw skipped('its run is gone');
+    if (!isHead(state) || state.status !== 'running') throw skipped('its run is gone');
     const onEnd = this.#cache.noteRunning(key, { step: data.step, attempt });
     signal.addEventListener('abort', onEnd);
     try {
@@ -193,138 +152,98 @@ export class WorkflowHandler {
     }
     if (cached.run.isStopped && !cached.run.rules.stopsByLetter) throw skipped('its run is held');
     const replay = await cached.replayed();
-    if (replay.misfit !== null) throw skipped(replay.misfit);
-    while (replay.outcome === null && (await replay.settleNext()));
+    if (replay.misfit !== null) throw skipped(replay.misfit.text);
+    await replay.settleUntilEnd();
     const request = replay.requests.get(idOf(record));
     if (request instanceof Step) return request;
     throw skipped('the deployed code does not reach this step, which starts again once it does');
   }
 
-  async onTask(outcome: TaskOutcome<unknown, TaskData>, call: Call): Promise<TypedResult> {
+  async onTask(outcome: TaskOutcome<unknown, TaskData>, call: HandlerCall): Promise<TypedResult> {
     if (stateIn(call)?.status !== 'running') return { events: orphanCancels(outcome) };
     return await this.#turn(call, async (turn) => {
       const logFailure = watchFailure(turn, outcome);
-      this.#recordOutcome(turn, outcome);
-      await turn.proceed();
+      recordOutcome(turn, outcome);
+      await proceed(turn);
       logFailure?.();
     });
   }
 
   /** A turn has failed for good, as when its emit is refused. */
-  async onFailure({ task, timer, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
-    if ((task ?? timer) === undefined) return this.#skips(call) ? {} : await this.#onFailedEvent(call, error);
+  async onFailure({ task, timer, error }: FailedCall, call: HandlerCall): Promise<FailureResult> {
+    // Commits only the task's outcome, so that a cancel can undo the step. The run's next timer then hits the same failure.
+    if (task !== undefined) return await this.#commitOnly(call, (turn) => recordOutcome(turn, task));
+    if (timer === undefined) return await this.#onFailedEvent(call, error);
+    const command = commandOfTimer(timer);
+    if (command?.type === 'cancel') return await this.#commitOnly(call, (turn) => void obey(turn, command));
     const state = stateIn(call);
-    if (state?.status !== 'running') return {};
-    const command = timer && commandOfTimer(timer);
+    const needsLetter = state !== undefined && rulesOf(state).stopsByLetter;
+    const result = await this.#commitOnly(call, (turn) => takeFailedTimer(turn, error));
+    return needsLetter ? { ...result, handled: false } : result;
+  }
+
+  /** A turn that does not continue its run, and leaves that to a timer. */
+  async #commitOnly(call: HandlerCall, act: Action): Promise<FailureResult> {
+    if (stateIn(call)?.status !== 'running') return {};
     const result = await this.#turn(call, async (turn) => {
-      const { run } = turn;
-      // Commits only the task's outcome, so that a cancel can undo the step. The run's next timer then hits the same failure.
-      if (task !== undefined) this.#recordOutcome(turn, task);
-      else if (command?.type === 'cancel') obey(turn, command);
-      else if (!run.rules.stopsByLetter) turn.onCommitFailed(error);
-      else {
-        await noteDeadTimer(turn.cached, messageOf(error));
-        if (run.head.stuck?.rejectsCallers) turn.answer();
-      }
-      if (!run.isStopped) turn.timers.continue = { at: run.nowMs };
+      await act(turn);
+      if (!turn.run.isStopped) turn.timers.continue = { at: turn.run.nowMs };
     });
-    return { ...result, handled: task !== undefined || command?.type === 'cancel' || !rulesOf(state).stopsByLetter };
+    return { ...result, handled: true };
   }
 
   /**
    * If only the commit was refused, this commits just the event, and the next timer hits the same failure. As a dead letter, an
    * approval would miss its deadline, a cancel would let the run continue, and a child's start would undo its parent.
    */
-  async #onFailedEvent(call: Call, error: unknown): Promise<TypedResult & { handled?: boolean }> {
+  async #onFailedEvent(call: HandlerCall, error: unknown): Promise<FailureResult> {
+    if (this.#skips(call)) return {};
     const { event } = call;
+    const { startOn, version } = this.#workflow;
     // A turn changes the state that it is given.
     const state = copyOf(stateIn(call));
-    const isStart = event.type === this.#workflow.startOn;
-    if (isStart ? (event.workflowcall ?? this.#workflow.version) === undefined : state?.status !== 'running') return {};
-    // If the turn itself throws, as for a schema, the event is at fault.
-    const throws = () =>
-      this.handle(event, call).then(
-        () => false,
-        (thrown) => !(thrown instanceof BrokenInvariant),
-      );
-    if (call.schemaFault !== undefined || (await throws()))
-      return isStart ? await this.#onRefusedStart(call, state, error) : {};
-    const keep = async (turn: Turn): Promise<void> => {
-      const { run } = turn;
-      if (!(await this.#record(turn, event, call))) keepEvent(run, event, storedAtMsOf(call, run.nowMs));
-      rememberEvent(turn, event);
-      if (!run.isStopped) Object.assign(turn.timers, { forget: null, continue: { at: run.nowMs } });
-    };
-    return { ...(await this.#turn(call, keep, state)), handled: true };
+    const isStart = event.type === startOn;
+    const keepsStart = version !== undefined || event.workflowcall !== undefined;
+    const keepsEvent = isStart ? keepsStart : state?.status === 'running';
+    if (!keepsEvent) return {};
+    if (await this.#isAtFault(call)) return isStart ? await this.#onRefusedStart(call, state, error) : {};
+    const result = await this.#turn(call, (turn) => takeEventAlone(turn, event, call), state);
+    return { ...result, handled: true };
   }
 
-  async #onRefusedStart(call: Call, state: RunHead | WorkflowRun | undefined, error: unknown): Promise<TypedResult> {
+  /** If the turn itself throws, as for a schema, the event is at fault. */
+  async #isAtFault(call: HandlerCall): Promise<boolean> {
+    if (call.schemaFault !== undefined) return true;
+    try {
+      await this.handle(call.event, call);
+      return false;
+    } catch (error) {
+      return !(error instanceof BrokenInvariant);
+    }
+  }
+
+  async #onRefusedStart(call: HandlerCall, state: StoredState | undefined, error: unknown): Promise<TypedResult> {
+    const { restart, version } = this.#workflow;
     const hasRun = state !== undefined && state.status !== 'not-started';
-    if (hasRun ? !this.#workflow.restart : this.#workflow.version === undefined) return {};
-    const note = async (turn: Turn): Promise<void> => {
-      const { head, nowMs } = turn.run;
-      noteRefusal(head, error, nowMs);
-      if (!showsRefusal(head)) return;
-      turn.hasReplaced = true;
-      if (hasRun) turn.timers.forget = { afterMs: this.#workflow.keepMs };
-      else expireEarlyEvents(turn);
-    };
-    return await this.#turn(call, note, state);
+    const notesRefusals = hasRun ? restart : version !== undefined;
+    if (!notesRefusals) return {};
+    return await this.#turn(call, (turn) => takeRefusedStart(turn, error), state);
   }
 
-  async #turn(call: Call, act: (turn: Turn) => Promise<void>, state = stateIn(call)): Promise<TypedResult> {
+  async #turn(call: HandlerCall, act: Action, state = stateIn(call)): Promise<TypedResult> {
     const key = call.key ?? '';
     const cached = await this.#cache.forTurn(key, state, call.entries);
     const { run } = cached;
     cached.token = null;
     return await cached.alone(async () => {
       const turn = new Turn(cached, () => this.#cache.runningIn(key));
-      const trace = run.start && traceIdOf(run.start.event);
-      this.#dropStaleReplay(
-        cached,
-        trace === undefined || trace === traceIdOf(call.event) ? 'same trace' : 'other trace',
-      );
+      this.#dropStaleReplay(cached, compareTraces(run, call.event));
       run.nowMs = this.#context.clock.now();
-      const before = { owner: run.head.owner, held: run.head.held, isPaused: run.head.isPaused };
-      const checkInvariants = watchInvariants(run);
-      if (isRetried(run.head, call.labels)) turn.retry(run.row.retry);
-      const wasHeld = run.head.held?.error;
-      const wasStuck = run.head.stuck;
-      await act(turn);
-      awaitNextUndoAttempt(turn, wasStuck);
-      awaitNewerCode(turn, wasStuck);
-      giveResults(turn);
-      if (beginNext(turn)) await turn.proceed();
-      if (run.head.owner !== undefined) await tellParent(turn, before, call);
-      checkInvariants();
-      const result = turn.result();
-      const { held } = run.head;
-      if (held && held.error !== wasHeld)
-        this.#warn(key, `held ${held.step}`, `it is held until ${wayOutOf(run)}: ${held.error}`, held);
+      const result = await playTurn(turn, call, act);
       cached.token = run.head.token;
       this.#cache.keep(key, cached);
-      return run.head.status === 'not-started' && run.early.size === 0 && !showsRefusal(run.head)
-        ? { ...FORGOTTEN, replies: turn.replies }
-        : result;
+      return isBlank(run) ? { ...FORGOTTEN, replies: turn.replies } : result;
     });
-  }
-
-  #recordOutcome({ run, cached: { replay, services } }: Turn, outcome: TaskOutcome): void {
-    const record = run.stepOf(outcome.data as TaskData | undefined);
-    for (const cancel of orphanCancels(outcome, run)) run.emit(cancel);
-    if (record === undefined) return;
-    if (record.undo !== undefined) return endUndo(run, record, outcome);
-    const { thenEveryMs } = this.#workflow.retry;
-    if (record.kind === 'child') hearChild(run, record, outcome, thenEveryMs);
-    else if (record.kind === 'call') endCall(run, record, outcome, thenEveryMs);
-    else endStep(run, record, outcome);
-    if (record.hasLost && record.status === 'done')
-      services.warn(
-        'late step',
-        `${labelOf(record)} has succeeded after its branch lost a race. It is undone only if the run is`,
-      );
-    const request = replay?.requests.get(idOf(record));
-    if (request !== undefined) replay?.update(request);
   }
 
   #dropStaleReplay(cached: CachedRun, caller: 'same trace' | 'other trace'): void {
@@ -336,6 +255,35 @@ export class WorkflowHandler {
   }
 }
 
+/** What every turn does around its own action. */
+async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<TypedResult> {
+  const { run } = turn;
+  const { head } = run;
+  const told = { owner: head.owner, held: head.held, isPaused: head.isPaused };
+  const checkInvariants = watchInvariants(run);
+  if (isRetried(head, call.labels)) applyRetry(turn, run.row.retry);
+  const { held, stuck } = head;
+
+  await act(turn);
+
+  awaitNextUndoAttempt(turn, stuck);
+  awaitNewerCode(turn, stuck);
+  giveResults(turn);
+  const hasBegunNext = beginNext(turn);
+  if (hasBegunNext) await proceed(turn);
+  if (head.owner !== undefined) await tellParent(turn, told, call);
+  checkInvariants();
+  const result = turn.result();
+  reportNewHold(turn, held);
+  return result;
+}
+
+function reportNewHold({ run, warn }: Turn, before: RunHead['held']): void {
+  const { held } = run.head;
+  if (held === undefined || held.error === before?.error) return;
+  warn(`held ${held.step}`, `it is held until ${wayOutOf(run)}: ${held.error}`, held);
+}
+
 /** What ends a run's hold. */
 function wayOutOf({ head: { stuck, undoing, version }, held: [step], phase }: Run): string {
   if (stuck?.lookAfterMs) return `a process with version ${version} has it`;
@@ -344,20 +292,24 @@ function wayOutOf({ head: { stuck, undoing, version }, held: [step], phase }: Ru
   // A run that has returned takes no cancel.
   if (phase === 'returning')
     return stuck ? 'you retry it' : 'you retry it or its child, or cancel its child with undo: false';
-  if (stuck === undefined && step?.thenEveryMs) return `its ${step.kind ?? 'step'} succeeds`;
-  return stuck === undefined && step?.kind === 'child'
-    ? 'you retry it or its child, or cancel it'
-    : 'you retry or cancel it';
+  const cause = stuck ? undefined : step;
+  if (cause?.thenEveryMs) return `its ${cause.kind ?? 'step'} succeeds`;
+  return cause?.kind === 'child' ? 'you retry it or its child, or cancel it' : 'you retry or cancel it';
 }
 
-function orphanCancels({ data, error }: TaskOutcome, run?: Run): EmittedEvent[] {
-  const cancel = error?.code === 'cancelled' ? cancelOfOrphan(data, run) : undefined;
-  return cancel === undefined ? [] : [cancel];
+/** Whether the key has nothing worth storing. */
+function isBlank({ phase, early, head }: Run): boolean {
+  return phase === 'empty' && early.size === 0 && !showsRefusal(head);
 }
 
 /** The runtime has checked the state with `RUN_SCHEMA`. */
-function stateIn({ state }: { readonly state?: unknown }): RunHead | WorkflowRun | undefined {
-  return state as RunHead | WorkflowRun | undefined;
+function stateIn({ state }: { readonly state?: unknown }): StoredState | undefined {
+  return state as StoredState | undefined;
+}
+
+function compareTraces({ start }: Run, event: CloudEvent): 'same trace' | 'other trace' {
+  const trace = start && traceIdOf(start.event);
+  return trace === undefined || trace === traceIdOf(event) ? 'same trace' : 'other trace';
 }
 
 function traceIdOf(event: CloudEvent): string | undefined {

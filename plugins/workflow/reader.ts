@@ -1,21 +1,23 @@
 /** What a handle reads of a workflow's key. It cannot call `run`, so it previews only what an unhandled start or cancel is sure to do. */
 
-import type { CurrentKey, Delivery, LabelSettings, Reading } from '../../core/hooks/index.ts';
-import { COMMANDS, type Conditions, cancelText, dueAtMsOf, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
-import { propertiesOf } from '../runs/errors.ts';
+import type { CloudEvent, CurrentKey, Delivery, Reading } from '../../core/hooks/index.ts';
+import { type Conditions, commandOfEvent, dueAtMsOf, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
 import { findStart, isComplete, type KeyStarts } from '../runs/known-starts.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
-import { issueInRun } from '../runs/run-schema.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
+import { type KeyWithHead, versionInOldHold, withHead } from './earlier-releases/formats.ts';
+import { withRetry } from './earlier-releases/label-retry.ts';
 import { outcomeOf } from './life/results.ts';
 import type { Workflow } from './replay/replay.ts';
+import { isHead, type RunHead } from './stored/head.ts';
 import { KNOWN_EVENT_PREFIX, type KnownEvent, KnownEvents } from './stored/known-events.ts';
-import { isRetried, type Life, rowOf } from './stored/phases.ts';
-import { type Run, type RunHead, type StoredStart, taskNameOf } from './stored/run.ts';
-import { isHead, RUN_VIEW, upgrade } from './view.ts';
+import { rowOf } from './stored/phases.ts';
+import { type NewStart, type StoredStart, taskNameOf } from './stored/records.ts';
+import type { Run } from './stored/run.ts';
+import { RUN_VIEW } from './view.ts';
 
 type Definition = Pick<Workflow, 'name' | 'startOn' | 'cancelOn' | 'version' | 'restart'>;
 
@@ -33,7 +35,8 @@ export function readerOf(workflow: Definition): RunReader {
     },
     outcomeOf: (key, wanted) => committedOutcome(workflow, key, wanted),
     endDependsOn,
-    startsOf,
+    startsOf: (key) => startsOf(withHead(key)),
+    retryVersionOf,
     listed,
   };
 }
@@ -53,16 +56,16 @@ function withoutRepeatedCancels({ cancelOn }: Definition, key: CurrentKey, event
   return events.filter(({ event }) => event.type !== cancelOn || known.compare(event) === 'new');
 }
 
-function listed({ state, labels }: CurrentKey): ReturnType<RunReader['listed']> {
-  if (isHead(state)) return listedAs(state, labels);
-  if (issueInRun(state) !== null) return undefined;
-  // Up to data format 6, the state was the whole run, and had no labels.
-  const run = upgrade(state as WorkflowRun);
-  return listedAs(run.head, { ...run.labels(), ...labels });
+function retryVersionOf({ state }: CurrentKey): number | undefined {
+  if (!isHead(state) || state.stuck === undefined) return undefined;
+  return state.stuck.retryVersion ?? versionInOldHold(state.stuck);
 }
 
-function listedAs(head: RunHead, labels: NonNullable<LabelSettings>): ReturnType<RunReader['listed']> {
-  const life: Life = isRetried(head, labels) ? { ...head, status: 'running' } : head;
+function listed(key: CurrentKey): ReturnType<RunReader['listed']> {
+  const stored = withHead(key);
+  if (stored === undefined) return undefined;
+  const { head, labels } = stored;
+  const life = withRetry(head, labels);
   const { retry, cancel, skipUndo } = rowOf(life);
   const isOpen = life.status === 'running';
   // One that is still failing is offered no retry yet.
@@ -82,17 +85,24 @@ function preview(
   run: WorkflowRun | undefined,
   delivery: Delivery,
 ): WorkflowRun | undefined {
-  const { type, data } = delivery.event;
-  if (type === workflow.startOn) {
-    const replaces = workflow.restart && run && hasEnded(run) && findStart(startsOf(key), delivery.event) === undefined;
-    return run === undefined || isShownRefusal(run) || replaces ? newRun(workflow, key, delivery) : run;
-  }
-  if (run === undefined || isShownRefusal(run)) return run;
-  if (type === workflow.cancelOn) return cancelled(run, cancelText(type));
-  const { status, step, keepRunning, ends }: Conditions = propertiesOf(data);
-  // A cancel with conditions may spare the run.
-  const isPlain = type === COMMANDS.cancel && (status ?? step ?? ends) === undefined;
-  return isPlain && !(keepRunning && phaseOf(run, key) === 'running') ? cancelled(run, cancelText()) : run;
+  const { event } = delivery;
+  const isStart = event.type === workflow.startOn;
+  if (run === undefined || isShownRefusal(run)) return isStart ? newRun(workflow, key, delivery) : run;
+  if (isStart) return replacesRun(workflow, key, run, event) ? newRun(workflow, key, delivery) : run;
+  const command = commandOfEvent(delivery, workflow.cancelOn);
+  if (command?.type !== 'cancel' || maySpare(command.conditions, run, key)) return run;
+  return cancelled(run, command.why);
+}
+
+function replacesRun({ restart }: Definition, key: CurrentKey, run: WorkflowRun, start: CloudEvent): boolean {
+  if (!restart || !hasEnded(run)) return false;
+  return findStart(startsOf(withHead(key)), start) === undefined;
+}
+
+/** Whether a cancel with these conditions may leave the run alone. */
+function maySpare({ status, step, ends, keepRunning }: Conditions, run: WorkflowRun, key: CurrentKey): boolean {
+  if ((status ?? step ?? ends) !== undefined) return true;
+  return Boolean(keepRunning) && phaseOf(run, key) === 'running';
 }
 
 function newRun({ name, version }: Definition, { pipeline, nowMs }: CurrentKey, start: Delivery): WorkflowRun {
@@ -113,17 +123,26 @@ function cancelled(run: WorkflowRun, why: string): WorkflowRun {
 }
 
 function phaseOf(run: WorkflowRun, key: CurrentKey): RunPhase {
-  const { status, id, dueAtMs, steps } = run;
-  if (status !== 'running') return status === 'not-started' ? 'waiting' : status;
-  // Without a `version`, a run that waits for a redrive keeps its status.
-  if (isHead(key.state) && key.state.id === id && key.state.stuck && run.undoing === key.state.undoing) return 'held';
+  const { status, dueAtMs } = run;
+  if (status === 'not-started') return 'waiting';
+  if (status !== 'running') return status;
+  if (waitsForRedrive(run, key)) return 'held';
   if (dueAtMs !== undefined) return dueAtMs > key.nowMs ? 'delayed' : 'waiting';
+  return phaseOfSteps(run, key);
+}
+
+/** Without a `version`, such a run keeps its status. An unhandled start or cancel may have moved it on. */
+function waitsForRedrive({ id, undoing }: WorkflowRun, { state }: CurrentKey): boolean {
+  if (!isHead(state) || state.stuck === undefined) return false;
+  return state.id === id && state.undoing === undoing;
+}
+
+function phaseOfSteps({ steps, undoing }: WorkflowRun, key: CurrentKey): RunPhase {
   const phases = steps.map((step) => phaseOfStep(step, key));
   const phase = PHASES_OF_STEPS.find((one) => phases.includes(one)) ?? 'waiting';
   // A cancel ends the waits of `run`.
-  return run.undoing !== undefined && steps.every(({ undo }) => undo === undefined) && phase !== 'running'
-    ? 'waiting'
-    : phase;
+  const isBeforeUndo = undoing !== undefined && steps.every(({ undo }) => undo === undefined);
+  return isBeforeUndo && phase !== 'running' ? 'waiting' : phase;
 }
 
 function phaseOfStep(step: StepRecord, key: CurrentKey): RunPhase | undefined {
@@ -135,22 +154,34 @@ function phaseOfStep(step: StepRecord, key: CurrentKey): RunPhase | undefined {
 }
 
 function committedOutcome({ restart }: Definition, key: CurrentKey, { run, start }: WantedRun): RunOutcome | number {
-  const { state, entries } = key;
-  if (state === undefined) return { status: 'missing', run: 0 };
-  // Up to data format 6, the state was the whole run.
-  const stored = state as RunHead | WorkflowRun;
-  const head = isHead(stored) ? stored : ({ ...stored, number: 0 } as unknown as RunHead);
-  const known = start && startsOf(key);
-  const wanted = run ?? (start && known && findStart(known, start)?.run);
+  const stored = withHead(key);
+  if (stored === undefined) return { status: 'missing', run: 0 };
+  if (run !== undefined || start === undefined) return outcomeIn(stored, run);
+  const known = startsOf(stored);
+  const found = findStart(known, start);
   // Without `restart`, every start leads to the key's one run.
-  if (restart && wanted === undefined && known?.event && !head.deadStart && isComplete(known.starts))
-    return lostOutcome(0);
-  const result = isHead(stored) ? entries.get<Run['result']>('result') : { value: stored.result };
-  const life = isRetried(stored, key.labels) ? { ...head, status: 'running' as const } : head;
-  return outcomeOf({ head: life, extras: { next: entries.get('next') }, result }, wanted) ?? wanted ?? 0;
+  if (found === undefined && restart && knowsAllStarts(stored.head, known)) return lostOutcome(0);
+  return outcomeIn(stored, found?.run);
 }
 
-function startsOf({ state, entries }: CurrentKey): KeyStarts {
-  if (!isHead(state)) return { starts: undefined, event: (state as WorkflowRun | undefined)?.event, number: 0 };
-  return { starts: entries.get('starts'), event: entries.get<StoredStart>('start')?.event, number: state.number };
+/** If so, a start that is not among them never reached the handler. */
+function knowsAllStarts({ deadStart }: RunHead, { event, starts }: KeyStarts): boolean {
+  return event !== undefined && !deadStart && isComplete(starts);
+}
+
+function outcomeIn({ head, labels, entries }: KeyWithHead, wanted: number | undefined): RunOutcome | number {
+  const run = {
+    head: withRetry(head, labels),
+    extras: { next: entries.get<NewStart>('next') },
+    result: entries.get<Run['result']>('result'),
+  };
+  return outcomeOf(run, wanted) ?? wanted ?? 0;
+}
+
+function startsOf(key: KeyWithHead | undefined): KeyStarts {
+  return {
+    starts: key?.entries.get('starts'),
+    event: key?.entries.get<StoredStart>('start')?.event,
+    number: key?.head.number,
+  };
 }

@@ -3,14 +3,28 @@
 import { RequestError } from '../../../core/hooks/index.ts';
 import { type Cancel, type Command, type Conditions, isLater } from '../../runs/commands.ts';
 import { hasEnded, labelOf } from '../../runs/run-state.ts';
-import type { Run, RunHead } from '../stored/run.ts';
+import { continueAfterLetter } from '../old-rules/dead-letter.ts';
+import { beginRewind } from '../old-rules/rewind.ts';
+import type { RunHead } from '../stored/head.ts';
+import type { Rewind } from '../stored/phases.ts';
+import type { Run } from '../stored/run.ts';
+import {
+  beginCancel,
+  cancelEnding,
+  changeVersion,
+  countRetry,
+  requestRewind,
+  skipUndos,
+  withdrawRewind,
+} from '../stored/transitions.ts';
+import { stopAfter } from './stop.ts';
 import type { Turn } from './turn.ts';
+
+const CANCEL_ACTIONS = { cancel: cancelOpenRun, cancelEnding: cancelEndingRun } as const;
 
 /** @returns whether it has changed anything */
 export function obey(turn: Turn, command: Command): boolean {
-  const { run } = turn;
-  if (run.phase === 'empty' || !hasStatus(run.head, command.conditions.status)) return false;
-  if (!isAtStep(run, command.conditions.step)) return false;
+  if (!meetsConditions(turn.run, command.conditions)) return false;
   if (command.type === 'retry') return retry(turn, command.conditions);
   const hadNext = cancelNext(turn, command);
   return cancel(turn, command) || hadNext;
@@ -28,50 +42,79 @@ function cancel(turn: Turn, command: Cancel): boolean {
   const { run } = turn;
   const { head } = run;
   const { conditions } = command;
-  if (isLater(run.start, command) || (conditions.keepRunning && turn.isInStep)) return false;
+  if (isLater(run.start, command)) return false;
+  if (conditions.keepRunning && turn.isInStep) return false;
   const skipsUndo = conditions.undo === false && !head.skipsUndo;
   const action = skipsUndo ? run.row.skipUndo : run.row.cancel;
   const why = skipsUndo ? `${command.why} without undo` : command.why;
-  turn.abortOnCancel();
-  if (head.retry === 'requested') delete head.retry;
+  abortMarkedSteps(turn);
+  withdrawRewind(head);
   if (action === null) return false;
-  if (action === 'cancel') turn.cancel(why);
-  else cancelEnding(turn, why);
-  if (skipsUndo) {
-    head.skipsUndo = true;
-    delete head.stuck;
-  }
+  CANCEL_ACTIONS[action](turn, why);
+  if (skipsUndo) skipUndos(head);
   return true;
 }
 
-function cancelEnding(turn: Turn, why: string): void {
-  const { head } = turn.run;
-  head[hasEnded(head) ? 'status' : 'undoing'] = 'cancelled';
-  head.error = `${head.error}; then ${why}`;
-  if (hasEnded(head)) turn.answer();
+/** @param why  becomes the run's error */
+export function cancelOpenRun({ run, cached }: Turn, why: string): void {
+  if (run.head.stuck) cached.replay = null;
+  beginCancel(run.head, why, run.pending.size);
+}
+
+function cancelEndingRun(turn: Turn, why: string): void {
+  cancelEnding(turn.run.head, why);
+  if (hasEnded(turn.run.head)) turn.answer();
+}
+
+/** Aborts the running steps that have `abortOnCancel`. */
+function abortMarkedSteps(turn: Turn): void {
+  const { run } = turn;
+  for (const id of turn.runningAttempts().keys()) {
+    const record = run.steps.get(id);
+    if (record?.abortOnCancel && record.task !== undefined) stopAfter(run, record, 0);
+  }
 }
 
 function retry(turn: Turn, { version }: Conditions): boolean {
   const { head, row } = turn.run;
-  if (row.retry === null && (head.held ?? head.stuck) === undefined) return false;
+  const takesRetry = row.retry !== null || head.held !== undefined;
+  if (!takesRetry && head.stuck === undefined) return false;
   if (version !== undefined) {
-    // Its records have followed other rules.
-    if (head.version === undefined || !(Number.isSafeInteger(version) && version >= 1)) return false;
-    head.version = version;
+    if (!takesVersion(head, version)) return false;
+    changeVersion(head, version);
   }
-  if (row.retry !== null || head.held) turn.retry(row.retry);
-  else {
-    // As if its dead letter were redriven.
-    delete head.stuck;
-    turn.cached.replay = null;
-  }
+  if (takesRetry) applyRetry(turn, row.retry);
+  else continueAfterLetter(turn.cached);
   return true;
 }
 
-function isAtStep({ pending }: Run, wanted: string | undefined): boolean {
-  return wanted === undefined || [...pending].some(({ kind, name }) => labelOf({ kind, name }) === wanted);
+function takesVersion(head: RunHead, version: number): boolean {
+  // The records of a run without a version have followed other rules.
+  if (head.version === undefined) return false;
+  return Number.isSafeInteger(version) && version >= 1;
 }
 
-function hasStatus({ status, held }: RunHead, wanted: Conditions['status']): boolean {
-  return wanted === undefined || wanted === (held ? 'held' : status);
+/** Releases all that is held. Only a run without a `version` has a rewind, and so continues after a failure. */
+export function applyRetry(turn: Turn, rewind: Rewind): void {
+  const { run } = turn;
+  turn.timers.retry = null;
+  if (run.head.stuck || run.held.size > 0) releaseAll(turn);
+  if (rewind === 'rewindLater') requestRewind(run.head);
+  if (rewind === 'rewind') {
+    beginRewind(run, turn.warn);
+    releaseAll(turn);
+  }
+}
+
+function releaseAll({ run, cached }: Turn): void {
+  countRetry(run.head);
+  run.held.clear();
+  cached.startOver();
+}
+
+function meetsConditions({ head, phase, pending }: Run, { status, step }: Conditions): boolean {
+  if (phase === 'empty') return false;
+  const shownStatus = head.held ? 'held' : head.status;
+  if (status !== undefined && status !== shownStatus) return false;
+  return step === undefined || [...pending].some(({ kind, name }) => labelOf({ kind, name }) === step);
 }

@@ -2,45 +2,61 @@
 
 import type { CloudEvent } from '../../../core/hooks/index.ts';
 import { UsageError } from '../../runs/errors.ts';
-import { clearRefusal } from '../../runs/refused-start.ts';
 import { copyOf } from '../../runs/values.ts';
-import { RUN_MAX, type Run, type StoredEvent } from '../stored/run.ts';
+import type { StoredEvent } from '../stored/records.ts';
+import { RUN_MAX, type Run } from '../stored/run.ts';
+import { clearRefusal, takeNumber } from '../stored/transitions.ts';
+import { proceed } from './proceed.ts';
 import type { Turn } from './turn.ts';
 
-const RUNNING_MAX = 10_000;
+interface Limits {
+  readonly events: number;
+  readonly bytes: number;
+}
+
+const STARTED_MAX: Limits = { events: 10_000, bytes: RUN_MAX.bytes };
 /** The limits for a key without a run. They are lower, because the run may never start. */
-const NOT_STARTED_MAX = { events: 100, bytes: 4_000_000 } as const;
+const NOT_STARTED_MAX: Limits = { events: 100, bytes: 4_000_000 };
 /** A cancel can overtake its start. A much older one was meant for something else. */
 const CANCEL_KEEP_MS = 3_600_000;
 
 /** @throws UsageError if no wait takes the event, and the key has no room for it */
 export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: number): Promise<void> {
   const { run } = turn;
-  const { workflow, warn } = turn.cached.services;
-  const type = JSON.stringify(event.type);
   const early = keepEvent(run, event, storedAtMs);
-  const max = limitsOf(run);
+  const max = run.phase === 'empty' ? NOT_STARTED_MAX : STARTED_MAX;
   turn.event = early;
-  if (run.head.status === 'running') await turn.proceed();
-  else if (run.head.status === 'not-started') expireEarlyEvents(turn);
-  if (run.row.retry !== null && run.early.has(early.number))
-    warn(`kept ${type}`, `event ${type} is kept for a retry: the run has failed`);
-  if (run.early.has(early.number)) reportStrayCall(turn, event);
-  if (event.type === workflow.cancelOn)
-    warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);
-  if (!run.early.has(early.number) || (run.early.size <= max.events && run.head.bytes <= max.bytes)) return;
+  if (run.head.status === 'running') await proceed(turn);
+  else if (run.phase === 'empty') expireEarlyEvents(turn);
+  const isTaken = !run.early.has(early.number);
+  if (isTaken) return;
+  reportKept(turn, event);
+  if (run.early.size > max.events || run.head.bytes > max.bytes) refuseEvent(turn, early, max);
+}
+
+function refuseEvent({ run, cached }: Turn, early: StoredEvent, max: Limits): never {
+  const type = JSON.stringify(early.event.type);
   run.removeEarly(early);
-  turn.cached.replay?.waiting.forget(early);
+  cached.replay?.waiting.forget(early);
   // Keeps the cached run valid. Otherwise each refused event of a flood would load the whole run again.
-  if (!run.hasChanges && !run.head.stuck && !run.head.undoing) turn.cached.token = run.head.token;
+  const isUnchanged = !run.hasChanges && !run.head.stuck && !run.head.undoing;
+  if (isUnchanged) cached.token = run.head.token;
   throw new UsageError(
     `no waitFor has asked for event ${type}, and this key keeps at most ${max.events} early events and ${max.bytes} bytes: redrive it once the run waits`,
   );
 }
 
+function reportKept(turn: Turn, event: CloudEvent): void {
+  const { run, workflow, warn } = turn;
+  const type = JSON.stringify(event.type);
+  if (run.row.retry !== null) warn(`kept ${type}`, `event ${type} is kept for a retry: the run has failed`);
+  reportStrayCall(turn, event);
+  if (event.type === workflow.cancelOn)
+    warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);
+}
+
 /** Another run has sent this event, and may believe that it has had an effect. */
-function reportStrayCall({ run, cached }: Turn, { type, withdraws, workflowcall }: CloudEvent): void {
-  const { workflow, warn } = cached.services;
+function reportStrayCall({ run, workflow, warn }: Turn, { type, withdraws, workflowcall }: CloudEvent): void {
   const name = JSON.stringify(type);
   if (withdraws !== undefined && type !== workflow.cancelOn)
     warn(
@@ -55,19 +71,15 @@ function reportStrayCall({ run, cached }: Turn, { type, withdraws, workflowcall 
 }
 
 export function keepEvent(run: Run, event: CloudEvent, storedAtMs: number): StoredEvent {
-  const early = { number: ++run.head.order, atMs: run.nowMs, storedAtMs, event: copyOf(event) };
+  const early = { number: takeNumber(run.head), atMs: run.nowMs, storedAtMs, event: copyOf(event) };
   run.addEarly(early);
   return early;
-}
-
-function limitsOf({ head }: Run): { readonly events: number; readonly bytes: number } {
-  return head.status !== 'not-started' ? { events: RUNNING_MAX, bytes: RUN_MAX.bytes } : NOT_STARTED_MAX;
 }
 
 /** Drops the expired events and refusal of a key without a run, and sets a timer for the next expiry. */
 export function expireEarlyEvents(turn: Turn): void {
   const { run, timers } = turn;
-  const { cancelOn, keepMs } = turn.cached.services.workflow;
+  const { cancelOn, keepMs } = turn.workflow;
   const endOf = ({ atMs, event }: StoredEvent) =>
     atMs + Math.min(keepMs, event.type === cancelOn ? CANCEL_KEEP_MS : keepMs);
   for (const early of run.early.values()) if (endOf(early) <= run.nowMs) drop(turn, early);
@@ -79,7 +91,7 @@ export function expireEarlyEvents(turn: Turn): void {
 
 /** @param startMs  when the starting event was stored. After a pause, both are handled at once */
 export function takeEarlyCancel(turn: Turn, startMs: number): boolean {
-  const { workflow, warn } = turn.cached.services;
+  const { workflow, warn } = turn;
   const cancels = [...turn.run.early.values()].filter(({ event }) => event.type === workflow.cancelOn);
   const counts = cancels.some(({ storedAtMs }) => startMs - storedAtMs < CANCEL_KEEP_MS);
   for (const early of cancels) {
@@ -91,8 +103,7 @@ export function takeEarlyCancel(turn: Turn, startMs: number): boolean {
   return counts;
 }
 
-function drop({ run, cached }: Turn, early: StoredEvent): void {
-  const { workflow, warn } = cached.services;
+function drop({ run, workflow, warn }: Turn, early: StoredEvent): void {
   const { type } = early.event;
   const why = type === workflow.cancelOn ? 'a cancel counts for an hour at most' : 'no run has started within keepMs';
   run.removeEarly(early);

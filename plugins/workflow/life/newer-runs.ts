@@ -4,7 +4,8 @@
  */
 
 import { isNewer } from '../replay/fit.ts';
-import type { RunHead } from '../stored/run.ts';
+import type { RunHead, Stuck } from '../stored/head.ts';
+import { delayNextLook, releaseRun } from '../stored/transitions.ts';
 import type { Turn } from './turn.ts';
 
 /** The wait doubles, because a rollback may last. */
@@ -22,11 +23,11 @@ export function lookForNewerCode(turn: Turn): void {
   if (head.stuck?.lookAfterMs === undefined) return;
   if (isNewer(turn.cached)) return lookAfter(turn, head.stuck, Math.min(2 * head.stuck.lookAfterMs, LOOK_MS.max));
   // Unlike after a retry, steps that have used up their attempts stay held.
-  delete head.stuck;
-  Object.assign(turn.cached, { replay: null, toUndo: null });
+  releaseRun(head);
+  turn.cached.startOver();
 }
 
-function lookAfter({ timers }: Turn, stuck: NonNullable<RunHead['stuck']>, afterMs: number): void {
-  stuck.lookAfterMs = afterMs;
+function lookAfter({ timers }: Turn, stuck: Stuck, afterMs: number): void {
+  delayNextLook(stuck, afterMs);
   timers.continue = { afterMs };
 }

@@ -7,14 +7,14 @@ import { StepError } from '../context.ts';
 import type { CachedRun } from '../replay/cache.ts';
 import { Replay } from '../replay/replay.ts';
 import { Step } from '../steps/step.ts';
-import type { RunHead } from '../stored/run.ts';
+import type { RunHead } from '../stored/head.ts';
 
 /** Starts it, if the run needs that. @returns whether the run has to wait for it */
 export function awaitsOnFailure(cached: CachedRun): boolean {
   const { run, services } = cached;
   const isNeeded = run.head.undoing === 'failed' && services.workflow.onFailure !== undefined;
-  const record =
-    run.steps.get(idOf(ON_FAILURE)) ?? (isNeeded ? run.begin(ON_FAILURE, { round: run.head.retries }) : undefined);
+  let record = run.steps.get(idOf(ON_FAILURE));
+  if (isNeeded) record ??= run.begin(ON_FAILURE, { round: run.head.retries });
   if (record?.status !== 'pending') return false;
   if (record.task === undefined) onFailureStep(cached).start(run, record);
   return true;

@@ -4,8 +4,11 @@ import type { CloudEvent, TaskPause } from '../../../core/hooks/index.ts';
 import type { Command } from '../../runs/commands.ts';
 import { isSameChild, noChild, noticeTo, PAUSED } from '../../runs/owner.ts';
 import { hasEnded } from '../../runs/run-state.ts';
-import type { RunHead } from '../stored/run.ts';
+import type { RunHead } from '../stored/head.ts';
+import type { Run } from '../stored/run.ts';
+import { setPaused } from '../stored/transitions.ts';
 import { obey } from './commands.ts';
+import { wakeWithin } from './proceed.ts';
 import { addCaller } from './starts.ts';
 import type { Turn } from './turn.ts';
 
@@ -18,7 +21,7 @@ export function obeyParent(turn: Turn, cancel: Command, event: CloudEvent, calle
   if (!isSameChild(event, start?.event)) return void turn.replies.push(noChild(caller));
   if (event.workflowcall === 'retry') obey(turn, { type: 'retry', conditions: {} });
   obey(turn, cancel);
-  addCaller(turn, head.callers, caller, event);
+  addCaller(turn, caller, event);
   if (hasEnded(head)) turn.answer();
 }
 
@@ -28,14 +31,24 @@ export async function tellParent(turn: Turn, before: Told, call: Partial<TaskPau
   const { head } = run;
   const { owner } = head;
   if (owner === undefined || hasEnded(head)) return;
-  const needsTask = endsWithTask(turn);
-  head.isPaused = (needsTask && !turn.isInStep && (await call.areTasksPaused?.())) || undefined;
-  if (needsTask && !head.isPaused) turn.wakeWithin(PAUSE_LOOK_MS);
-  const error = noticeOf({ held: run.whyHeld, isPaused: head.isPaused });
+  setPaused(head, await lookForPause(turn, call));
+  const notice = noticeOf({ held: run.whyHeld, isPaused: head.isPaused });
+  if (isNews(run, notice, before)) replies.push(noticeTo(owner, notice));
+}
+
+/** @returns whether a pause keeps the run from ending. If one still may, the run wakes to look again */
+async function lookForPause(turn: Turn, call: Partial<TaskPause>): Promise<boolean> {
+  if (!endsWithTask(turn)) return false;
+  if (!turn.isInStep && (await call.areTasksPaused?.())) return true;
+  wakeWithin(turn, PAUSE_LOOK_MS);
+  return false;
+}
+
+function isNews(run: Run, notice: string | undefined, before: Told): boolean {
+  if (run.head.owner === before.owner) return notice !== noticeOf(before);
   // A new request from the parent has not been told anything yet. A cancel always gets a notice, so that the parent knows that it has
   // arrived.
-  const isNews = owner === before.owner ? error !== noticeOf(before) : error !== undefined || run.phase !== 'advancing';
-  if (isNews) replies.push(noticeTo(owner, error));
+  return notice !== undefined || run.phase !== 'advancing';
 }
 
 type Told = Pick<RunHead, 'owner' | 'held' | 'isPaused'>;

@@ -23,11 +23,13 @@ import {
   withStart,
 } from '../../runs/known-starts.ts';
 import { isOwned, isSameChild } from '../../runs/owner.ts';
-import { clearRefusal } from '../../runs/refused-start.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import { check, copyOf, sizeOf, writeOutput } from '../../runs/values.ts';
 import { parentIdOf } from '../steps/ids.ts';
-import type { NewStart, Run, StoredEvent } from '../stored/run.ts';
+import type { NewStart, StoredEvent } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
+import { addBytes, beginRun, clearRefusal, setCallers, setOwner, takeNumber } from '../stored/transitions.ts';
+import { applyRetry, cancelOpenRun } from './commands.ts';
 import { keepEvent, takeEarlyCancel } from './early-events.ts';
 import { keepReplaced } from './results.ts';
 import type { Turn } from './turn.ts';
@@ -46,13 +48,13 @@ const OWN_KEY = 'the run waits for itself: give its call another partitionkey';
 export async function recordStart(turn: Turn, event: CloudEvent, call: Handling): Promise<void> {
   const { run } = turn;
   const { head } = run;
-  const { workflow } = turn.cached.services;
+  const { workflow } = turn;
   const caller = call.replyLater();
   clearRefusal(head);
   if (run.row.start === 'begin') {
     begin(turn, await checked(turn, event, call));
-    if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) turn.cancel(cancelText(workflow.cancelOn));
-    return addCaller(turn, head.callers, caller, event);
+    if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) cancelOpenRun(turn, cancelText(workflow.cancelOn));
+    return addCaller(turn, caller, event);
   }
   const starts = { starts: run.extras.starts, event: run.start?.event, number: head.number };
   const original = findOriginal(starts, event, run.nowMs - workflow.keepMs);
@@ -66,7 +68,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
 /** @returns false if the start has to be handled as a new one */
 function answerRepeat(turn: Turn, original: KnownStart, event: CloudEvent, caller: string | null): boolean {
   const { run } = turn;
-  const { workflow, warn } = turn.cached.services;
+  const { workflow, warn } = turn;
   const { next } = run.extras;
   if (caller === null && hasOtherData(run, original, event)) warn(...reusedIdWarning(event));
   else if (original.run === (run.head.number ?? 0) || !workflow.restart) {
@@ -90,15 +92,16 @@ async function restart(turn: Turn, event: CloudEvent, call: Handling, caller: st
   const { next } = run.extras;
   if (next !== undefined) return joinNext(turn, next, event, caller);
   const action = run.row.start;
-  if (action === 'join' || (action === 'runNextIfNew' && caller !== null && hasSameData(run, event))) {
+  const isRepeatedRequest = action === 'runNextIfNew' && caller !== null && hasSameData(run, event);
+  if (action === 'join' || isRepeatedRequest) {
     rememberJoin(run, event, caller, { start: run.start, number: head.number });
     return join(turn, event, caller);
   }
-  const start = { ...(await checked(turn, event, call)), number: ++head.order };
+  const start = { ...(await checked(turn, event, call)), number: takeNumber(head) };
   remember(run, event, { run: start.number });
   if (action !== 'replace') return setNext(turn, start, caller);
   replace(turn, start);
-  addCaller(turn, head.callers, caller);
+  addCaller(turn, caller);
 }
 
 /** @returns whether an ended run has made way for its key's next start */
@@ -137,19 +140,20 @@ function replace(turn: Turn, start: NewStart): void {
   begin(turn, start);
 }
 
-function begin({ run, cached }: Turn, { start, id, cause, number, dueAtMs, callers }: NewStart): void {
-  const { head, nowMs: startedAtMs } = run;
+function begin({ run, cached, workflow }: Turn, newStart: NewStart): void {
+  const { head, nowMs } = run;
+  const { start } = newStart;
   // A child only moves forward, because a rewind would let it work after its parent's end.
-  const { version = isOwned(start.event) ? 0 : undefined } = cached.services.workflow;
-  Object.assign(head, { status: 'running', startedAtMs, version, number, dueAtMs, callers, id, cause });
-  head.bytes += sizeOf(start.event.data);
+  const { version = isOwned(start.event) ? 0 : undefined } = workflow;
+  beginRun(head, newStart, { nowMs, version });
+  addBytes(head, sizeOf(start.event.data));
   run.setStart(start);
-  Object.assign(cached, { replay: null, toUndo: null });
+  cached.startOver();
 }
 
 function setNext(turn: Turn, next: NewStart, caller: string | null): void {
-  addCaller(turn, next.callers, caller);
-  turn.run.setExtra('next', { ...next });
+  const callers = caller === null ? next.callers : withCaller(turn, next.callers, caller);
+  turn.run.setExtra('next', { ...next, callers });
 }
 
 function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string | null): void {
@@ -162,47 +166,71 @@ function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string 
 function join(turn: Turn, event: CloudEvent, caller: string | null): void {
   const { run } = turn;
   // A parent that is retried may have made other data since.
-  const isSame = hasSameData(run, event) || (isOwned(event) && isSameChild(event, run.start?.event));
-  const isRetry = event.workflowcall === 'retry';
-  if (!isSame && (run.rules.refusesOtherData || isRetry || caller === null))
-    return refuse(turn, event, caller, OTHER_DATA);
-  if (event.workflowundone && run.head.status === 'done' && event.workflowstep !== run.start?.event.workflowstep)
-    return refuse(turn, event, caller, UNDONE);
-  if (caller === null) {
-    const isResent = event.id === run.start?.event.id && event.source === run.start.event.source;
-    return isResent ? undefined : refuse(turn, event, null, HAS_RUN);
-  }
+  const isFromParent = isOwned(event) && isSameCall(run, event);
+  const start = { event, caller, isSame: isFromParent || hasSameData(run, event) };
+  const refusal = refusalOfJoin(run, start);
+  if (refusal !== null) return refuse(turn, event, caller, refusal);
+  if (caller === null) return;
+  warnOfJoin(turn, start);
+  if (event.workflowcall === 'retry') applyRetry(turn, run.row.repeat);
+  addCaller(turn, caller, event);
+}
+
+interface JoiningStart {
+  readonly event: CloudEvent;
+  readonly caller: string | null;
+  /** Whether it asks for the same work as the run's own start. */
+  readonly isSame: boolean;
+}
+
+function refusalOfJoin(run: Run, { event, caller, isSame }: JoiningStart): string | null {
+  const needsSameData = run.rules.refusesOtherData || event.workflowcall === 'retry' || caller === null;
+  if (needsSameData && !isSame) return OTHER_DATA;
+  const wouldGetUndoneResult = event.workflowundone && run.phase === 'done' && !isSameCall(run, event);
+  if (wouldGetUndoneResult) return UNDONE;
+  return caller !== null || isResent(run, event) ? null : HAS_RUN;
+}
+
+function warnOfJoin({ run, cached, warn }: Turn, { event, isSame }: JoiningStart): void {
   if (!isSame && event.data !== undefined)
-    turn.cached.services.warn(
-      'other data',
-      `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`,
-    );
-  else if (event.workflowcall !== undefined && event.workflowstep !== run.start?.event.workflowstep)
-    turn.cached.services.warn('earlier result', EARLIER_RESULT);
+    warn('other data', `request ${JSON.stringify(event.id)} gets the result of an earlier start, which had other data`);
+  else if (event.workflowcall !== undefined && !isSameCall(run, event)) warn('earlier result', EARLIER_RESULT);
   // Only a warning: the call may have a timeout, lose a race, or come from the key's last run.
-  if (event.workflowparent === parentIdOf(turn.cached.services) && !hasEnded(run.head))
-    turn.cached.services.warn('own key', OWN_KEY);
-  if (isRetry) turn.retry(run.row.repeat);
-  addCaller(turn, run.head.callers, caller, event);
+  const isFromOwnKey = event.workflowparent === parentIdOf(cached.services);
+  if (isFromOwnKey && !hasEnded(run.head)) warn('own key', OWN_KEY);
+}
+
+function isSameCall({ start }: Run, event: CloudEvent): boolean {
+  return isSameChild(event, start?.event);
+}
+
+function isResent({ start }: Run, { id, source }: CloudEvent): boolean {
+  return id === start?.event.id && source === start.event.source;
 }
 
 function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boolean {
   return isDeepStrictEqual(copyOf(data), start?.event.data);
 }
 
-function refuse({ replies, cached }: Turn, { type, id }: CloudEvent, caller: string | null, why: string): void {
+function refuse({ replies, warn }: Turn, { type, id }: CloudEvent, caller: string | null, why: string): void {
   const text = `event ${JSON.stringify(type)} starts nothing: ${why}`;
   if (caller !== null) return void replies.push({ to: caller, error: new RequestError('failed', text) });
   // Warnings are throttled by kind. Each cause gets its own kind, so that many harmless repeats cannot hide a warning about lost data.
-  cached.services.warn(why, why === OTHER_DATA ? `${text}. The data of ${JSON.stringify(id)} ${DROPPED}` : text);
+  warn(why, why === OTHER_DATA ? `${text}. The data of ${JSON.stringify(id)} ${DROPPED}` : text);
 }
 
 /** @param event  the caller's, if it may be the run's parent */
-export function addCaller({ run, replies }: Turn, callers: string[], caller: string | null, event?: CloudEvent): void {
+export function addCaller(turn: Turn, caller: string | null, event?: CloudEvent): void {
   if (caller === null) return;
-  if (isOwned(event)) run.head.owner = caller;
-  callers.push(caller);
+  const { head } = turn.run;
+  if (isOwned(event)) setOwner(head, caller);
+  setCallers(head, withCaller(turn, head.callers, caller));
+}
+
+function withCaller({ run, replies }: Turn, before: readonly string[], caller: string): readonly string[] {
+  const callers = [...before, caller];
   limitCallers(callers, run.start?.event, replies);
+  return callers;
 }
 
 /** Remembers a start that finds a run in its way. With the same data it shares that run, and otherwise it is dropped. */

@@ -4,7 +4,7 @@ import type { TaskOutcome } from '../../../core/hooks/index.ts';
 import { SKIPPED } from '../../runs/attempts.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { labelOf } from '../../runs/run-state.ts';
-import type { TaskData } from '../stored/run.ts';
+import type { TaskData } from '../stored/records.ts';
 import type { Turn } from './turn.ts';
 
 /** Call it before the turn records the outcome. @returns what to call at the end of the turn; null if nothing has failed */

@@ -1,6 +1,6 @@
 /** Undoes the steps of a run, one task at a time and the last first. An undo is a closure of `run`, so a replay has to find it. */
 
-import type { EmittedEvent, TaskOutcome, TimerSetting } from '../../../core/hooks/index.ts';
+import type { EmittedEvent, TaskOutcome } from '../../../core/hooks/index.ts';
 import { isFinal, messageOf, messageWithCauses, stackOf } from '../../runs/errors.ts';
 import { idOf, labelOf } from '../../runs/run-state.ts';
 import { skipTo } from '../old-rules/skip-to-undo.ts';
@@ -9,18 +9,24 @@ import { isNewer } from '../replay/fit.ts';
 import type { Replay, Request } from '../replay/replay.ts';
 import { Call } from '../steps/send.ts';
 import { Step } from '../steps/step.ts';
-import { byOrder, type Run, type RunHead, type StoredStep } from '../stored/run.ts';
+import type { RunHead } from '../stored/head.ts';
+import { byOrder, type StoredStep } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
+import { releaseRun } from '../stored/transitions.ts';
+import type { Turn } from './turn.ts';
+
+/** A plain step has no kind. */
+const KINDS_WITH_UNDO: readonly StoredStep['kind'][] = [undefined, 'call', 'child'];
 
 /** Starts the next undo, unless one is running or has failed. @returns its step; undefined once all are undone */
-export async function undoNext(cached: CachedRun, isDue: (atMs: number) => boolean): Promise<StoredStep | undefined> {
-  const { run } = cached;
+export async function undoNext({ run, cached, isDue }: Turn): Promise<StoredStep | undefined> {
   cached.toUndo ??= await stepsToUndo(cached);
   const last = cached.toUndo.at(-1);
   if (last !== undefined && run.commitUndo(last)) cached.toUndo.pop();
   const record = cached.toUndo.at(-1);
   if (record === undefined || record.undo?.task !== undefined) return record;
   if (record.undo?.status !== 'pending') record.undo = { status: 'pending' };
-  if (!isDue(record.undo.dueAtMs ?? 0)) return record;
+  if (!isDue(record.undo.dueAtMs)) return record;
   delete record.undo.dueAtMs;
   await startUndo(cached, record);
   return record;
@@ -51,7 +57,7 @@ export function endUndo(run: Run, record: StoredStep, { result, error, attempt }
     const failure = { error: messageWithCauses(error), stack: stackOf(error) };
     return failUndo(run, record, failure, isFinal(error) ? undefined : thenEveryMs);
   }
-  if (run.head.stuck?.undo?.step === idOf(record)) delete run.head.stuck;
+  if (run.head.stuck?.undo?.step === idOf(record)) releaseRun(run.head);
   // The task's result is the events that `Step.undo` has returned.
   record.undo.events = result as EmittedEvent[];
   run.save(record);
@@ -65,10 +71,7 @@ function failUndo(run: Run, record: StoredStep, { error, stack }: Failure, thenE
 type Failure = Pick<StoredStep, 'error' | 'stack'>;
 
 /** For `thenEveryMs`. Call it at the end of a turn. @param before  what had stopped the run at the turn's start */
-export function awaitNextUndoAttempt(
-  { run, timers }: { readonly run: Run; readonly timers: Record<string, TimerSetting | null> },
-  before: RunHead['stuck'],
-): void {
+export function awaitNextUndoAttempt({ run, timers }: Turn, before: RunHead['stuck']): void {
   const { stuck } = run.head;
   if (stuck?.undo !== undefined && stuck !== before) timers.continue = { afterMs: Math.ceil(stuck.undo.thenEveryMs) };
 }
@@ -84,13 +87,7 @@ export async function tryHeldUndo(cached: CachedRun): Promise<void> {
 
 /** Includes the undos that a deploy has added. */
 async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
-  const mayHaveEffect = ({ kind, status, isUncertain, isReset, hasNoEffect, undo }: StoredStep) =>
-    (kind === undefined || kind === 'call' || kind === 'child') &&
-    !isReset &&
-    !hasNoEffect &&
-    (status !== 'failed' || isUncertain) &&
-    undo?.status !== 'done';
-  const steps = [...cached.run.steps.values()].filter(mayHaveEffect).sort(byOrder);
+  const steps = [...cached.run.steps.values()].filter(hasEffectLeft).sort(byOrder);
   const last = steps.at(-1);
   if (last === undefined) return [];
   await findUndo(cached, last);
@@ -98,14 +95,20 @@ async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
   return steps.filter((record) => record.hasUndo || stepWithUndo(replay, record) !== undefined);
 }
 
+function hasEffectLeft({ kind, status, isUncertain, isReset, hasNoEffect, undo }: StoredStep): boolean {
+  if (!KINDS_WITH_UNDO.includes(kind)) return false;
+  if (isReset || hasNoEffect || undo?.status === 'done') return false;
+  return status !== 'failed' || isUncertain === true;
+}
+
 /** @returns the step, or why `run` does not reach it */
 export async function findUndo(cached: CachedRun, record: StoredStep): Promise<Step | string> {
   const skipped = cached.run.rules.checksCode ? undefined : await skipTo(cached, record);
   const replay = await cached.replayed();
   // Older code may have a step of this name, whose undo reverses something else.
-  if (isNewer(cached) && replay.misfit !== null) return replay.misfit;
+  if (isNewer(cached) && replay.misfit !== null) return replay.misfit.text;
   // Replays past the step too, because its undo may use variables that `run` assigns later.
-  while (await replay.settleNext());
+  await replay.settleAll();
   return stepWithUndo(replay, record) ?? whyMissing(replay, record, skipped);
 }
 

@@ -4,6 +4,7 @@ import { NonRetryableError } from '../../../core/hooks/index.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import type { CachedRun } from '../replay/cache.ts';
 import { Send } from '../steps/send.ts';
+import { noteDeadLetter, releaseRun } from '../stored/transitions.ts';
 
 export function stuckText({ error }: { readonly error: string }): string {
   return `${error}. Redrive its dead letter to continue`;
@@ -17,22 +18,30 @@ export function passTimer(cached: CachedRun): void {
   const { head } = cached.run;
   if (head.stuck === undefined) return;
   if (!head.stuck.hasLetter) throw new NonRetryableError(stuckText(head.stuck));
-  delete head.stuck;
+  continueAfterLetter(cached);
+}
+
+/** A retry does the same as a redrive of the run's dead letter. */
+export function continueAfterLetter(cached: CachedRun): void {
+  releaseRun(cached.run.head);
   cached.replay = null;
 }
 
 export async function noteDeadTimer(cached: CachedRun, error: string): Promise<void> {
   const { run } = cached;
-  if (!run.head.stuck && !run.head.undoing) await noteRefusal(cached, error).catch(() => {});
-  run.head.stuck = { error, ...run.head.stuck, hasLetter: true };
-  for (const record of run.steps.values())
-    if (record.undo?.status === 'failed') Object.assign(run.save(record).undo ?? {}, { status: 'stuck' });
+  if (!run.head.stuck && !run.head.undoing) await reportUnsent(cached, error).catch(() => {});
+  noteDeadLetter(run.head, error);
+  for (const record of run.steps.values()) {
+    if (record.undo?.status !== 'failed') continue;
+    record.undo.status = 'stuck';
+    run.save(record);
+  }
 }
 
 /** Names the first event that the refused turn would have sent. */
-async function noteRefusal(cached: CachedRun, error: string): Promise<void> {
+async function reportUnsent(cached: CachedRun, error: string): Promise<void> {
   const replay = await cached.replayed();
-  while (replay.outcome === null && (await replay.settleNext()));
+  await replay.settleUntilEnd();
   const sent = [...replay.unrecorded].filter((request) => request instanceof Send);
   const [first] = sent;
   if (first === undefined) return;

@@ -4,6 +4,7 @@ import { UsageError } from '../../runs/errors.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { StepError } from '../context.ts';
 import type { Replay } from '../replay/replay.ts';
+import { noteItemThrown } from '../stored/transitions.ts';
 
 /** The errors of `map` items, kept only if the first item threw in code that had succeeded in an earlier replay. */
 const itemFaults = new WeakMap<Replay, Set<unknown>>();
@@ -25,9 +26,10 @@ export function deployFault(replay: Replay, error: unknown): string | undefined 
 export function noteItemError(replay: Replay, error: unknown): void {
   const { head } = replay.run;
   if (error instanceof StepError || head.hasItemThrown) return;
-  const faults = itemFaults.get(replay) ?? (isBehind(replay) ? new Set() : undefined);
-  if (faults === undefined) head.hasItemThrown = true;
-  else itemFaults.set(replay, faults.add(error));
+  const faults = itemFaults.get(replay);
+  if (faults !== undefined) faults.add(error);
+  else if (isBehind(replay)) itemFaults.set(replay, new Set([error]));
+  else noteItemThrown(head);
 }
 
 /** Whether this replay has stopped in code that an earlier one got through. False if a deploy has only reordered the steps. */

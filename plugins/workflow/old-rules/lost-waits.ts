@@ -7,7 +7,7 @@ import { labelOf } from '../../runs/run-state.ts';
 import { Mailbox, type Match } from '../replay/open-waits.ts';
 import type { Replay, Request } from '../replay/replay.ts';
 import { UnsupportedError } from '../steps/step-error.ts';
-import type { StoredEvent } from '../stored/run.ts';
+import type { StoredEvent } from '../stored/records.ts';
 
 type Wait = Request & { readonly timeoutMs: number | undefined; readonly match: Match };
 

@@ -1,30 +1,39 @@
 /** Without a `version`, a failed run is undone, so a retry has to rewind it: failed and undone steps run again. */
 
-import { idOf, labelOf } from '../../runs/run-state.ts';
+import { idOf, labelOf, ON_FAILURE } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import { sizeOf } from '../../runs/values.ts';
-import { byOrder, type Run, type StoredStep } from '../stored/run.ts';
+import { byOrder, type StoredStep } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
+import { addBytes, endRewind, reopen } from '../stored/transitions.ts';
 
 export function beginRewind(run: Run, warn: Warn): void {
-  run.head.retry = 'resetting';
+  const onFailure = run.steps.get(idOf(ON_FAILURE));
+  if (onFailure !== undefined) run.remove(onFailure);
+  reopen(run.head);
   // If `run` throws after its last result again, the run fails again: no deploy is at fault.
   const ended = [...run.steps.values()].filter(({ kind, status }) => kind !== 'emit' && status !== 'abandoned');
   const last = ended.sort(byOrder).at(-1);
-  if (last !== undefined) run.save(Object.assign(last, { isNew: true }));
+  if (last !== undefined) run.save(last, { isNew: true });
   const kept = keptFailures(run);
-  warnOfRepeats(
-    run,
-    ended.filter((record) => !kept.has(record)),
-    warn,
-  );
+  const retried = ended.filter((record) => !kept.has(record));
+  warnOfRepeats(run, retried, warn);
+  warnOfKept(kept, warn);
+  warnOfReusedName(run, retried, warn);
+}
+
+function warnOfKept(kept: ReadonlySet<StoredStep>, warn: Warn): void {
   const [first] = kept;
-  if (first !== undefined) {
-    const which = `${labelOf(first)} is not retried${kept.size > 1 ? `, nor are ${kept.size - 1} more` : ''}`;
-    warn('kept failure', `${which}: its loop has continued, and reuses names. Put the item in each name`);
-  }
-  const failed = ended.find((record) => record.status === 'failed' && !kept.has(record));
-  const reused = failed && [...run.steps.values()].find(({ nth, number }) => nth && number > failed.order);
-  if (failed === undefined || reused === undefined) return;
+  if (first === undefined) return;
+  const which = `${labelOf(first)} is not retried${kept.size > 1 ? `, nor are ${kept.size - 1} more` : ''}`;
+  warn('kept failure', `${which}: its loop has continued, and reuses names. Put the item in each name`);
+}
+
+function warnOfReusedName(run: Run, records: readonly StoredStep[], warn: Warn): void {
+  const failed = records.find(({ status }) => status === 'failed');
+  if (failed === undefined) return;
+  const reused = [...run.steps.values()].find(({ nth, number }) => nth && number > failed.order);
+  if (reused === undefined) return;
   const risk = 'If run now takes another path, a round of its loop can get the results of another';
   const found = `${labelOf(failed)} is retried, and ${labelOf(reused)} after it reuses a name`;
   warn('reused name', `${found}. ${risk}: check its steps, and put the item in each name`);
@@ -63,12 +72,13 @@ function keptFailures(run: Run): ReadonlySet<StoredStep> {
 export function resetSteps(run: Run): boolean {
   const kept = keptFailures(run);
   for (const record of run.steps.values()) {
-    if (record.isReset || kept.has(record) || (record.status === 'done' && record.undo === undefined)) continue;
+    const keepsResult = record.status === 'done' && record.undo === undefined;
+    if (keepsResult || record.isReset || kept.has(record)) continue;
     if (run.isFull) return false;
-    run.head.bytes = Math.max(0, run.head.bytes - sizeOf(record.result));
+    addBytes(run.head, -sizeOf(record.result));
     run.save(reset(record));
   }
-  delete run.head.retry;
+  endRewind(run.head);
   return true;
 }
 

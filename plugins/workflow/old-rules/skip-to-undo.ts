@@ -3,7 +3,7 @@
 import { idOf } from '../../runs/run-state.ts';
 import type { CachedRun } from '../replay/cache.ts';
 import type { Replay, Request } from '../replay/replay.ts';
-import { byOrder, type StoredStep } from '../stored/run.ts';
+import { byOrder, type StoredStep } from '../stored/records.ts';
 
 /** How many steps without a record a replay may skip on its way to an undo. */
 const SKIPS_MAX = 1000;
@@ -26,7 +26,7 @@ async function replayUpTo(replay: Replay, record: StoredStep, except?: StoredSte
   let skipped: Request | undefined;
   for (let skips = 0; skips < SKIPS_MAX; ) {
     // Replays past the step too, because its undo may use variables that `run` assigns later.
-    while (await replay.settleNext({ except }));
+    await replay.settleAll({ except });
     if (replay.requests.has(idOf(record))) break;
     const open = [...replay.open];
     const next = open.find((request) => request.record === undefined) ?? open[0];

@@ -12,6 +12,7 @@ import { type Branch, scopes } from '../../runs/scope.ts';
 import type { Outcome } from '../../runs/values.ts';
 import { noteItemError } from '../old-rules/error-classes.ts';
 import { isDeclared } from '../steps/step-error.ts';
+import { andMore } from '../stored/labels.ts';
 import { NEVER, type Replay } from './replay.ts';
 
 const MAP_CONCURRENCY = 10;
@@ -24,18 +25,15 @@ export async function map<Item, Result>(
   each: (item: Item, index: number) => Result | PromiseLike<Result>,
   options: { readonly concurrency?: number | undefined } = {},
 ): Promise<Result[]> {
-  const isValid = typeof items?.[Symbol.iterator] === 'function' && typeof each === 'function';
-  const fault = isValid ? faultInOptions(options, ['concurrency']) : 'needs a list and a function';
-  if (fault !== null) throw new UsageError(`map ${fault}`);
+  checkMap(items, each, options);
   const { concurrency = MAP_CONCURRENCY } = options;
-  if (!(concurrency >= 1)) throw new UsageError(`map needs at least 1 for concurrency, found ${concurrency}`);
   const all = [...items];
   const rest = all.entries();
   const results: Result[] = [];
   const errors: unknown[] = [];
   const isInRun = scopes.getStore()?.inside === undefined;
   const slots = Math.floor(Math.min(concurrency, all.length));
-  // One slot means order.
+  // With one slot, the items must keep their order, so a held item keeps its slot.
   const freesSlots = isInRun && slots > 1 && slots < all.length;
   const held = new Set<number>();
   const work = async (addWorker: () => void): Promise<void> => {
@@ -50,7 +48,8 @@ export async function map<Item, Result>(
       try {
         results[index] = await enter(replay, branch, () => each(item, index));
       } catch (error) {
-        if (errors.push(error) === 1 && isInRun && isBug(replay, error)) throw error;
+        errors.push(error);
+        if (errors.length === 1 && isInRun && isBug(replay, error)) throw error;
       } finally {
         leave(replay, branch);
         if (isInRun && replay.run.rules.checksCode) replay.isOnTime();
@@ -62,6 +61,18 @@ export async function map<Item, Result>(
   await withWorkers(slots, work);
   if (errors.length > 0) throw errors[0];
   return results;
+}
+
+function checkMap(
+  items: Iterable<unknown>,
+  each: unknown,
+  options: { readonly concurrency?: number | undefined },
+): void {
+  const isValid = typeof items?.[Symbol.iterator] === 'function' && typeof each === 'function';
+  const fault = isValid ? faultInOptions(options, ['concurrency']) : 'needs a list and a function';
+  if (fault !== null) throw new UsageError(`map ${fault}`);
+  const { concurrency = MAP_CONCURRENCY } = options;
+  if (!(concurrency >= 1)) throw new UsageError(`map needs at least 1 for concurrency, found ${concurrency}`);
 }
 
 /** Like `Promise.all` of so many calls of `work`, which can add more. Each runs in the caller's async context. */
@@ -114,7 +125,7 @@ function lose(replay: Replay, branch: Branch & { readonly name: string }): Promi
   const [taken, ...more] = branch.taken;
   branch.hasLost = true;
   if (taken !== undefined && !replay.isRepeating) {
-    const which = taken + (more.length > 0 ? ` and ${more.length} more` : '');
+    const which = andMore(taken, more.length);
     replay.services.warn(
       'lost event',
       `branch ${JSON.stringify(branch.name)} has lost its race, after it had taken ${which}`,

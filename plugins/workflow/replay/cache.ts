@@ -6,10 +6,11 @@
  */
 
 import { type CacheAccount, type Entries, SerialQueue } from '../../../core/hooks/index.ts';
-import type { WorkflowRun } from '../../runs/run-state.ts';
 import { heapBytesOf } from '../../runs/values.ts';
-import { Run, type RunHead, type StoredStep } from '../stored/run.ts';
-import { upgrade } from '../view.ts';
+import { loadRun, type StoredState } from '../earlier-releases/formats.ts';
+import { isHead, type RunHead } from '../stored/head.ts';
+import type { StoredStep } from '../stored/records.ts';
+import { Run } from '../stored/run.ts';
 import type { Replay, RunServices } from './replay.ts';
 import { startReplay } from './start-replay.ts';
 
@@ -37,6 +38,12 @@ export class CachedRun {
   async replayed(): Promise<Replay> {
     this.replay ??= await startReplay(this.run, this.services);
     return this.replay;
+  }
+
+  /** The next use replays `run`, and looks for its undos again. */
+  startOver(): void {
+    this.replay = null;
+    this.toUndo = null;
   }
 
   /** Turns and tasks both continue the replay, and must not interleave. */
@@ -68,12 +75,12 @@ export class RunCache {
     return this.#runs.get(key)?.run;
   }
 
-  async forTurn(key: string, state: RunHead | WorkflowRun | undefined, entries: Entries): Promise<CachedRun> {
+  async forTurn(key: string, state: StoredState | undefined, entries: Entries): Promise<CachedRun> {
     const cached = this.#runs.get(key);
-    if (state !== undefined && 'token' in state && cached?.token === state.token) return cached;
+    if (isHead(state) && cached?.token === state.token) return cached;
     const services = this.#servicesOf(key);
     if (state === undefined) return new CachedRun(Run.empty(services.workflow.name), services);
-    return new CachedRun('steps' in state ? upgrade(state) : new Run(state, await entries.list()), services);
+    return new CachedRun(await loadRun(state, entries), services);
   }
 
   /** A task may read entries that are newer than its state. So a run that is loaded here gets no token, and no turn reuses it. */

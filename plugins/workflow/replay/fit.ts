@@ -6,11 +6,12 @@
  */
 
 import { labelOf } from '../../runs/run-state.ts';
-import type { Replay, Request } from './replay.ts';
+import { setConsumed } from '../stored/transitions.ts';
+import type { Misfit, Replay, Request } from './replay.ts';
 
 /** Call it after recording requests. It also notes where a full commit has postponed records, so that a replay does not expect them. */
 export function noteConsumed({ run, settledUpTo: upTo, unrecorded: [putOff] }: Replay): void {
-  if (run.rules.checksCode) run.head.consumed = { upTo, putOffAfter: putOff?.askedAfter };
+  if (run.rules.checksCode) setConsumed(run.head, { upTo, putOffAfter: putOff?.askedAfter });
 }
 
 /** Whether the run began with a later version than this code has. */
@@ -19,29 +20,36 @@ export function isNewer({ run, services }: Pick<Replay, 'run' | 'services'>): bo
 }
 
 /** Replays the consumed outcomes. @returns why the code does not fit, or null */
-export async function misfitOf(replay: Replay): Promise<string | null> {
-  const { version = 0, consumed, order } = replay.run.head;
+export async function misfitOf(replay: Replay): Promise<Misfit | null> {
+  const { version = 0, consumed } = replay.run.head;
   const { version: deployed = 0 } = replay.services.workflow;
-  if (isNewer(replay))
-    return `the run has version ${version}, and the code has ${deployed || 'none'}: deploy version ${version} or later`;
+  if (isNewer(replay)) {
+    const found = `the run has version ${version}, and the code has ${deployed || 'none'}`;
+    return { text: `${found}: deploy version ${version} or later` };
+  }
   if (consumed === undefined) return null;
-  const { upTo, putOffAfter = Infinity } = consumed;
-  while (await replay.settleNext({ upTo }));
+  await replay.settleAll({ upTo: consumed.upTo });
+  const differences = [addedRequest(replay, consumed.putOffAfter), droppedRecord(replay)].filter(Boolean);
+  if (differences.length === 0) return null;
+  const found = `the code ${differences.join(', and ')}`;
+  const keep = `keep the old path for version ${version}`;
+  if (version === deployed) return { text: `${found}: raise its version, and ${keep}` };
+  const advice = `If the run began on the new path before the version was raised, retry it with version ${deployed}`;
+  return { text: `${found}: ${keep}. ${advice}`, retryVersion: deployed };
+}
+
+function addedRequest({ unrecorded }: Replay, putOffAfter = Infinity): string | undefined {
   // A run that is ending has abandoned what it was waiting for, and the same code still asks for that.
   const isAbandoned = ({ record }: Request) => record?.status === 'abandoned' && !record.hasLost;
-  const added = [...replay.unrecorded].find((one) => one.askedAfter < putOffAfter && !isAbandoned(one));
-  // A task may read entries that are newer than its state.
-  const [, dropped] =
-    [...replay.run.steps].find(([id, { number }]) => number <= order && !replay.requests.has(id)) ?? [];
-  const found = [
-    added && `asks for ${labelOf(added)} at a point that the run has passed`,
-    dropped && `does not ask for ${labelOf(dropped)}`,
-  ].filter(Boolean);
-  if (found.length === 0) return null;
-  const keep = `keep the old path for version ${version}`;
-  const fix =
-    version === deployed
-      ? `raise its version, and ${keep}`
-      : `${keep}. If the run began on the new path before the version was raised, retry it with version ${deployed}`;
-  return `the code ${found.join(', and ')}: ${fix}`;
+  const added = [...unrecorded].find((one) => one.askedAfter < putOffAfter && !isAbandoned(one));
+  return added && `asks for ${labelOf(added)} at a point that the run has passed`;
+}
+
+function droppedRecord({ run, requests }: Replay): string | undefined {
+  for (const [id, record] of run.steps) {
+    // A task may read entries that are newer than its state.
+    const isKnown = record.number <= run.head.order;
+    if (isKnown && !requests.has(id)) return `does not ask for ${labelOf(record)}`;
+  }
+  return undefined;
 }

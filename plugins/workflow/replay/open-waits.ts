@@ -6,7 +6,8 @@
  */
 
 import { propertiesOf } from '../../runs/errors.ts';
-import type { Run, StoredEvent } from '../stored/run.ts';
+import type { StoredEvent } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
 import { SortedQueue } from './sorted-queue.ts';
 
 /** The fields of a wait's `match`, sorted by name. */

@@ -3,6 +3,7 @@
 import { UsageError } from '../../runs/errors.ts';
 import { isUnheard } from '../old-rules/lost-waits.ts';
 import { UnsupportedError } from '../steps/step-error.ts';
+import { setConsumed } from '../stored/transitions.ts';
 import { PLAIN_AWAIT, type Replay, type Request } from './replay.ts';
 
 /** After these delays, a run wakes to see whether `run` has continued by itself. */
@@ -18,15 +19,21 @@ export function refuseIfIdle(replay: Replay): void {
 /** A branch without a request is only suspect, because it may share another branch's promise. @returns the delay until the next check */
 export function nextLookMs(replay: Replay): number {
   const isSuspect = replay.idle.size > 0 || allOpen(replay, ({ use }) => !use.isAwaited || use.hasLost);
-  replay.suspicion =
-    isSuspect && replay.run.rules.checksCode ? (replay.suspicion ?? { after: replay.settledUpTo, looks: 0 }) : null;
-  return (replay.suspicion && LOOKS_MS[replay.suspicion.looks++]) ?? Infinity;
+  if (!isSuspect || !replay.run.rules.checksCode) {
+    replay.suspicion = null;
+    return Infinity;
+  }
+  replay.suspicion ??= { after: replay.settledUpTo, looks: 0 };
+  const delayMs = LOOKS_MS[replay.suspicion.looks];
+  replay.suspicion.looks += 1;
+  return delayMs ?? Infinity;
 }
 
 /** The user's fix wraps the plain `await` in a step, so fit.ts must accept a new step at that point. */
 export function allowFix({ run: { head }, hasStrayed, suspicion }: Replay): void {
-  if (hasStrayed && head.consumed)
-    head.consumed = { ...head.consumed, putOffAfter: suspicion?.after ?? head.consumed.upTo };
+  const { consumed } = head;
+  if (!hasStrayed || consumed === undefined) return;
+  setConsumed(head, { ...consumed, putOffAfter: suspicion?.after ?? consumed.upTo });
 }
 
 function allOpen({ open }: Replay, matches: (request: Request) => boolean): boolean {

@@ -9,7 +9,7 @@ import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../../core/hooks/index.ts';
 import type { StepCall, StepRetry, WithGet } from '../../runs/context.ts';
-import { messageOf, UsageError } from '../../runs/errors.ts';
+import { messageOf, propertiesOf, UsageError } from '../../runs/errors.ts';
 import { dueTurn } from '../../runs/large-copies.ts';
 import { faultInName } from '../../runs/options.ts';
 import { copyOfParsed } from '../../runs/plain-json.ts';
@@ -19,7 +19,8 @@ import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput
 import type { LiveContext } from '../context.ts';
 import { AwaitedPromise, PromiseUse } from '../old-rules/awaited.ts';
 import { stepErrorOf, UnsupportedError } from '../steps/step-error.ts';
-import { byOrder, RUN_MAX, type Run, type StoredStep } from '../stored/run.ts';
+import { byOrder, type StoredStep } from '../stored/records.ts';
+import { RUN_MAX, type Run } from '../stored/run.ts';
 import { OpenWaits } from './open-waits.ts';
 import { SortedQueue } from './sorted-queue.ts';
 
@@ -108,6 +109,21 @@ export const PLAIN_AWAIT =
 
 export const NEVER = (): Promise<never> => new Promise(() => {});
 
+/** Why the code does not fit the run's records: see fit.ts. */
+export interface Misfit {
+  readonly text: string;
+  /** Set if a retry with this version may help. */
+  readonly retryVersion?: number;
+}
+
+/** Which outcomes `run` gets. */
+interface SettleLimits {
+  /** It does not get that of this step. */
+  readonly except?: StoredStep | undefined;
+  /** It gets none with a higher `order`. */
+  readonly upTo?: number;
+}
+
 export class Replay {
   readonly run: Run;
   readonly services: RunServices;
@@ -115,8 +131,7 @@ export class Replay {
   outcome: Outcome | null = null;
   /** A wrong use of the context. It ends the replay, and `run` cannot catch it. */
   misuse: UsageError | null = null;
-  /** Why the code does not fit the run's records: see fit.ts. */
-  misfit: string | null = null;
+  misfit: Misfit | null = null;
   /** `run` has continued without an outcome, so it has awaited something other than a step. */
   hasStrayed = false;
   /** Set while `run` may be in such an `await`: the last outcome before it, and the number of checks so far. */
@@ -162,6 +177,21 @@ export class Replay {
     this.nowMs = run.head.startedAtMs ?? 0;
   }
 
+  /** Whether `run` has returned or thrown, or has misused its context. */
+  get isOver(): boolean {
+    return this.outcome !== null || this.misuse !== null;
+  }
+
+  /** Null unless `run` has returned. */
+  get returned(): { readonly value: unknown } | null {
+    return this.outcome !== null && 'value' in this.outcome ? this.outcome : null;
+  }
+
+  /** Its misuse of the context, or else what `run` has thrown. */
+  get error(): unknown {
+    return this.misuse ?? propertiesOf(this.outcome).error;
+  }
+
   /** Whether a repeated step holds back the outcomes after it. See `StoredStep.keepsOrder`. */
   get isBlocked(): boolean {
     return this.#ended.peek()?.request.record?.keepsOrder === true;
@@ -202,11 +232,7 @@ export class Replay {
     this.#breakEndlessLoop(request);
     if (!this.accepts(request)) return NEVER();
     const before = this.#latest.get(request.id);
-    const isTwice = before !== undefined && this.open.has(before) && !before.use.hasLost && !before.hasLost;
-    const twice =
-      'is called while another with that name is unfinished: give each its own name, or await the first promise again';
-    const mayOverlap = request.kind === 'sleep' || request.kind === 'waitFor';
-    const found = faultInName(request.name) ?? fault ?? (isTwice && !mayOverlap ? twice : null);
+    const found = faultInName(request.name) ?? fault ?? this.#faultInOverlap(before);
     if (found !== null) return this.refuse(new UsageError(`${labelOf(request)} ${found}`));
     this.#latest.set(request.id, request);
     request.nth = request.nthAfter(before);
@@ -215,6 +241,14 @@ export class Replay {
     if (request.kind !== 'emit') this.#setOpen(request, 1);
     this.update(request);
     return request.promise;
+  }
+
+  /** @param before  the previous request of the same kind and name */
+  #faultInOverlap(before: Request | undefined): string | null {
+    if (before === undefined || !this.open.has(before)) return null;
+    if (before.kind === 'sleep' || before.kind === 'waitFor') return null;
+    if (before.hasLost || before.use.hasLost) return null;
+    return 'is called while another with that name is unfinished: give each its own name, or await the first promise again';
   }
 
   /** A loop without `await` would block the thread, also after each restart. Only a throw can end it. */
@@ -248,7 +282,7 @@ export class Replay {
 
   /** Whether `run` is executing because of an outcome. If a plain `await` has resumed it, the run stops at its next turn. */
   isOnTime(): boolean {
-    if (this.#isRunning || this.misuse !== null || this.outcome !== null) return this.#isRunning;
+    if (this.#isRunning || this.isOver) return this.#isRunning;
     this.hasStrayed = true;
     this.refuse(new UnsupportedError(PLAIN_AWAIT));
     this.services.warn('plain await', PLAIN_AWAIT);
@@ -290,74 +324,96 @@ export class Replay {
   update(request: Request): void {
     const { record } = request;
     for (const set of [this.unrecorded, this.unstarted, this.waiting, this.losers]) set.delete(request);
-    if (record?.heldAt !== undefined && !request.wasHeld && request.branches.some(({ onHeld }) => onHeld)) {
-      request.wasHeld = true;
-      this.#ended.add({ request, order: record.heldAt, isHold: true });
-    }
-    if (record?.stop !== undefined && record.status === 'pending') return void this.losers.add(request);
-    if (request.hasLost) {
-      if (record?.status === 'pending') this.losers.add(request);
-      else if (record !== undefined) this.#ended.add({ request, order: record.order });
+    if (record === undefined) {
+      if (!request.hasLost) this.unrecorded.add(request);
       return;
     }
-    if (record?.keepsOrder || (hasOutcome(record) && this.open.has(request)))
-      this.#ended.add({ request, order: record.order });
+    this.#queueFirstHold(request, record);
+    const isPending = record.status === 'pending';
+    const isStopping = request.hasLost || record.stop !== undefined;
+    if (isPending && isStopping) this.losers.add(request);
+    else if (request.hasLost) this.#ended.add({ request, order: record.order });
+    else this.#updateAwaited(request, record);
+  }
+
+  #queueFirstHold(request: Request, { heldAt }: StoredStep): void {
+    if (heldAt === undefined || request.wasHeld) return;
+    if (!request.branches.some(({ onHeld }) => onHeld)) return;
+    request.wasHeld = true;
+    this.#ended.add({ request, order: heldAt, isHold: true });
+  }
+
+  #updateAwaited(request: Request, record: StoredStep): void {
+    const canSettle = hasOutcome(record) && this.open.has(request);
+    if (canSettle || record.keepsOrder) this.#ended.add({ request, order: record.order });
     if (hasOutcome(record)) return;
-    if (record?.status !== 'pending' || request.kind === 'emit') this.unrecorded.add(request);
+    if (record.status !== 'pending' || request.kind === 'emit') this.unrecorded.add(request);
     else if (request.start === undefined) {
       this.waiting.add(request, record.dueAtMs);
       request.listen?.();
-    } else if (record.heldIn === undefined ? record.task === undefined : !this.run.held.has(record))
-      this.unstarted.add(request);
+    } else if (this.run.needsStart(record)) this.unstarted.add(request);
   }
 
-  /** Settles the request whose record has ended first. It passes over `except`, and stops after the order `upTo`. */
-  async settleNext({
-    except,
-    upTo = Infinity,
-  }: {
-    except?: StoredStep | undefined;
-    upTo?: number;
-  } = {}): Promise<boolean> {
+  /** Gives `run` its outcomes, until it has returned or thrown, or has had them all. */
+  async settleUntilEnd(): Promise<void> {
+    let hasMore = true;
+    while (hasMore && this.outcome === null) hasMore = await this.#settleNext({});
+  }
+
+  /** The same, but it goes on after `run` has ended, for the branches that `run` has not awaited. */
+  async settleAll(limits: SettleLimits = {}): Promise<void> {
+    let hasMore = true;
+    while (hasMore) hasMore = await this.#settleNext(limits);
+  }
+
+  /** Takes the request whose record has ended first. @returns false if there is none, or it has to wait */
+  async #settleNext({ except, upTo = Infinity }: SettleLimits): Promise<boolean> {
     while (dueTurn()) await dueTurn();
-    for (let next = this.#ended.peek(); next !== undefined && this.misuse === null; next = this.#ended.peek()) {
-      const { request } = next;
-      const { record } = request;
-      if (next.order > upTo || (record?.keepsOrder && this.open.has(request) && !request.hasLost)) return false;
-      this.#ended.shift();
-      if (next.isHold) return await this.#passHold(request, next.order);
-      if (
-        record === undefined ||
-        !(request.hasLost || hasOutcome(record)) ||
-        record === except ||
-        !this.open.has(request)
-      )
-        continue;
-      const outcome = request.hasLost ? { value: undefined } : await outcomeOf(request, record);
-      if (this.misuse !== null) return false;
-      this.nowMs = Math.max(this.nowMs, record.endedAtMs ?? 0);
-      if (this.outcome === null) this.isRepeating = !record.isNew;
-      this.settledUpTo = Math.max(this.settledUpTo, record.order);
-      this.hasProgressed ||= !this.isRepeating;
-      await this.settle(request, outcome);
-      if (record.isNew && this.misuse === null && !(this.outcome !== null && 'error' in this.outcome)) {
-        Object.assign(record, { isNew: undefined });
-        if (!this.run.isFull) this.run.save(record);
-      }
-      return true;
-    }
-    return false;
+    const next = this.#ended.peek();
+    if (next === undefined || this.misuse !== null) return false;
+    const { request, order, isHold } = next;
+    if (order > upTo || this.#isBeingRepeated(request)) return false;
+    this.#ended.shift();
+    if (isHold) await this.#passHold(request, order);
+    else if (request.record !== except) await this.#passOutcome(request);
+    return true;
+  }
+
+  #isBeingRepeated(request: Request): boolean {
+    return request.record?.keepsOrder === true && this.open.has(request) && !request.hasLost;
+  }
+
+  async #passOutcome(request: Request): Promise<void> {
+    const { record, hasLost } = request;
+    if (record === undefined || !this.open.has(request)) return;
+    if (!hasLost && !hasOutcome(record)) return;
+    const outcome = hasLost ? { value: undefined } : await outcomeOf(request, record);
+    if (this.misuse !== null) return;
+    const { endedAtMs = 0, order, isNew } = record;
+    this.nowMs = Math.max(this.nowMs, endedAtMs);
+    if (this.outcome === null) this.isRepeating = !isNew;
+    this.settledUpTo = Math.max(this.settledUpTo, order);
+    this.hasProgressed ||= !this.isRepeating;
+    await this.settle(request, outcome);
+    if (isNew) this.#notePassed(record);
+  }
+
+  /** A step stays new until `run` has continued from it without throwing. */
+  #notePassed(record: StoredStep): void {
+    const hasThrown = this.outcome !== null && 'error' in this.outcome;
+    if (hasThrown || this.misuse !== null) return;
+    Object.assign(record, { isNew: undefined });
+    if (!this.run.isFull) this.run.save(record);
   }
 
   /** Lets each `map` around a held request begin another item. */
-  async #passHold({ hasLost, branches }: Request, order: number): Promise<true> {
+  async #passHold({ hasLost, branches }: Request, order: number): Promise<void> {
     if (this.outcome === null) this.isRepeating = order <= (this.run.head.consumed?.upTo ?? 0);
     this.settledUpTo = Math.max(this.settledUpTo, order);
     if (!hasLost && this.outcome === null)
       await this.#continue(() => {
         for (const { onHeld } of branches) onHeld?.();
       });
-    return true;
   }
 
   settle(request: Request, outcome: Outcome): Promise<void> {
@@ -403,6 +459,6 @@ function outcomeOf(request: Request, record: StoredStep): Outcome | Promise<Outc
   return record.status === 'failed' ? { error: stepErrorOf(record) } : request.read(record);
 }
 
-function hasOutcome(record: StoredStep | undefined): record is StoredStep & { readonly status: 'done' | 'failed' } {
-  return record?.status === 'done' || record?.status === 'failed';
+function hasOutcome({ status }: StoredStep): boolean {
+  return status === 'done' || status === 'failed';
 }

@@ -42,5 +42,8 @@ function show(replay: Replay, json: unknown): void {
 }
 
 function isHeard({ isRepeating, run: { head } }: Replay): boolean {
-  return scopes.getStore()?.inside !== undefined || (!isRepeating && (!head.undoing || head.isCancelling === true));
+  const isInStep = scopes.getStore()?.inside !== undefined;
+  if (isInStep) return true;
+  const isLookingForUndos = head.undoing !== undefined && !head.isCancelling;
+  return !isRepeating && !isLookingForUndos;
 }

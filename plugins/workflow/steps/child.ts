@@ -24,9 +24,10 @@ import { labelOf } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import type { ChildOptions } from '../context.ts';
 import type { Replay } from '../replay/replay.ts';
-import type { ChildAddress, ChildStop, Run, StoredStep, TaskData } from '../stored/run.ts';
+import type { ChildAddress, ChildStop, StoredStep, TaskData } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
 import { addressOfChild, causeIn } from './ids.ts';
-import { Call, endCall } from './send.ts';
+import { Call, type CallError, endCall } from './send.ts';
 import type { Step } from './step.ts';
 
 const OPTIONS = ['undo', 'timeoutMs', 'pipeline', 'topic'];
@@ -98,17 +99,25 @@ export function hearChild(run: Run, record: StoredStep, outcome: TaskOutcome, th
   const { error } = outcome;
   if (error?.code === 'dead-letter') return onNotice(run, record, error, thenEveryMs);
   run.release(record);
-  // A timeout, or an abort by hand, ends only the request. The child still needs its cancel.
-  if (error?.code === 'timeout' || error?.code === 'expired' || error?.name === 'AbortError') {
-    const timeout = { ...failureOf(error), ...(error.code === 'timeout' && { error: TIMED_OUT }) };
-    return void Object.assign(record, { task: undefined, stop: record.stop ?? { sent: 0, timeout } });
-  }
+  if (error !== undefined && endsOnlyRequest(error)) return onTimeout(record, error);
   if (record.stop !== undefined) return onStopped(run, record, record.stop, outcome);
   if (error?.code === 'cancelled' && !mayHaveFinished(error)) record.hasNoEffect = true;
   endCall(run, record, outcome);
 }
 
-/** Otherwise a child that responds with an error has undone itself. */
+/** A timeout, or an abort by hand, ends only the request. The child still needs its cancel. */
+function endsOnlyRequest({ code, name }: CallError): boolean {
+  return code === 'timeout' || code === 'expired' || name === 'AbortError';
+}
+
+function onTimeout(record: StoredStep, error: CallError): void {
+  const timeout = { ...failureOf(error) };
+  if (error.code === 'timeout') timeout.error = TIMED_OUT;
+  delete record.task;
+  record.stop ??= { sent: 0, timeout };
+}
+
+/** Whether the child may have had its effect. Otherwise a child that responds with an error has undone itself. */
 function mayHaveFinished({ cause }: Error): boolean {
   const { code, name } = propertiesOf(cause);
   return code === NO_REPLY_CODE || name === INTERRUPTED_JOB;
@@ -141,18 +150,19 @@ function onStopped(run: Run, record: StoredStep, stop: ChildStop, { result, erro
 interface Stopping {
   readonly isDue: (atMs: number) => boolean;
   readonly warn: Warn;
-  /** Runs the child's undo while the parent continues. An ending parent undoes it with its other steps, or not at all. */
-  readonly undoer?: Step | undefined;
 }
 
-/** Takes a child one step toward its end. Call it in each turn, for as long as its record is pending. */
-export function stopChild(run: Run, record: StoredStep, { isDue, warn, undoer }: Stopping): void {
+/**
+ * Takes a child one step toward its end. Call it in each turn, for as long as its record is pending.
+ * @param undoer  runs the child's undo while the parent continues. An ending parent undoes it with its other steps, or not at all
+ */
+export function stopChild(run: Run, record: StoredStep, { isDue, warn }: Stopping, undoer?: Step): void {
   record.stop ??= { sent: 0 };
   const { stop } = record;
   if (stop.hasFinished) return undoFinished(run, record, undoer);
   const { skipsUndo } = run.head;
-  const isWaiting = record.heldIn === undefined ? record.task !== undefined : run.held.has(record);
-  if (stop.sent === 0 || !isWaiting || stop.skipsUndo !== skipsUndo) sendCancel(run, record, stop);
+  const hasSentThisCancel = stop.sent > 0 && stop.skipsUndo === skipsUndo;
+  if (!hasSentThisCancel || run.needsStart(record)) sendCancel(run, record, stop);
   const isSilent = record.dueAtMs !== undefined && isDue(record.dueAtMs);
   if (skipsUndo && (isSilent || run.held.has(record))) leaveChild(run, record, warn);
   else if (isSilent) run.hold(record, { error: NO_RESPONSE });
@@ -186,7 +196,7 @@ function sendCancel(run: Run, record: StoredStep, stop: ChildStop): void {
   const { head, start } = run;
   const child = addressOfChild(head, record);
   const { hasLetter } = record;
-  const workflowcall = stop.sent > 0 && record.heldIn !== undefined && !run.held.has(record) ? 'retry' : 'first';
+  const workflowcall = stop.sent > 0 && run.isReleased(record) ? 'retry' : 'first';
   run.release(record);
   Object.assign(stop, { sent: stop.sent + 1, skipsUndo: head.skipsUndo });
   record.dueAtMs = run.nowMs + RESPONSE_WAIT_MS;

@@ -2,16 +2,22 @@
 
 import { digestOf } from '../../runs/ids.ts';
 import { idOf } from '../../runs/run-state.ts';
-import type { ChildAddress, RunHead, StoredStep } from '../stored/run.ts';
+import type { RunHead } from '../stored/head.ts';
+import type { ChildAddress, StoredStep } from '../stored/records.ts';
 
 /** The `idFrom` of an event that the run sends. */
 export function causeIn({ id, cause = '' }: RunHead, name: string): string {
   return `${id}${cause}:${name}`;
 }
 
+/** Gives a step new ids after a rewind. */
+export function roundSuffixOf({ round }: Pick<StoredStep, 'round'>): string {
+  return round === undefined ? '' : `.${round}`;
+}
+
 /** The attribute `workflowstep` of a call's event. */
 export function callIdOf({ id }: RunHead, record: StoredStep): string {
-  return digestOf(id, record.round === undefined ? '' : `.${record.round}`, idOf(record));
+  return digestOf(id, roundSuffixOf(record), idOf(record));
 }
 
 export function addressOfChild(head: RunHead, record: StoredStep): ChildAddress {

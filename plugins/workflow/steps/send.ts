@@ -24,8 +24,9 @@ import { scopes } from '../../runs/scope.ts';
 import { asStored, check, copyOf, type Outcome, writeOutput } from '../../runs/values.ts';
 import type { CallOptions } from '../context.ts';
 import { type Replay, Request } from '../replay/replay.ts';
-import type { Run, StoredStep } from '../stored/run.ts';
-import { addressOfChild, callIdOf, causeIn, parentIdOf } from './ids.ts';
+import type { StoredStep } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
+import { addressOfChild, callIdOf, causeIn, parentIdOf, roundSuffixOf } from './ids.ts';
 import { Step } from './step.ts';
 import { stepErrorOf } from './step-error.ts';
 
@@ -139,30 +140,29 @@ export class Call extends Send {
 
   override start(run: Run, record: StoredStep): void {
     Object.assign(record, { heldIn: undefined, dueAtMs: undefined });
-    const sent = run.rules.holdsErrors ? this.#digest() : undefined;
-    const isSame = (record.sent ?? sent) === sent;
-    const { id, partitionkey = this.event.subject } = this.event;
-    const sentAs = sent && (id ?? partitionkey) !== undefined ? digestOf(String(id), String(partitionkey)) : undefined;
-    if (record.task !== undefined) {
-      // The old event may have had its effect, which one with another idempotency key would repeat.
-      const isOther = (record.sentAs ?? sentAs) !== sentAs;
-      if (isOther) this.replay.services.warn('other identity', `${labelOf(this)} ${OTHER_IDENTITY}`);
-      // A corrected event is sent only once the old one's dead letter is discarded, so that never both are handled.
-      return run.redriveTask(record, isSame || isOther);
-    }
-    Object.assign(record, { sent, sentAs });
-    if (!isSame) record.isCorrected = true;
+    const digests = run.rules.holdsErrors ? { sent: this.#digest(), sentAs: this.#identityDigest() } : {};
+    if (record.task !== undefined) return this.#redrive(run, record, digests);
+    if (hasChanged(record.sent, digests.sent)) record.isCorrected = true;
+    record.sent = digests.sent;
+    record.sentAs = digests.sentAs;
+    this.#send(run, record);
+  }
+
+  /** A held call still has its request, whose event is a dead letter. */
+  #redrive(run: Run, record: StoredStep, { sent, sentAs }: Pick<StoredStep, 'sent' | 'sentAs'>): void {
+    // The old event may have had its effect, which one with another idempotency key would repeat.
+    const hasOtherIdentity = hasChanged(record.sentAs, sentAs);
+    if (hasOtherIdentity) this.replay.services.warn('other identity', `${labelOf(this)} ${OTHER_IDENTITY}`);
+    // A corrected event is sent only once the old one's dead letter is discarded, so that never both are handled.
+    run.redriveTask(record, hasOtherIdentity || !hasChanged(record.sent, sent));
+  }
+
+  #send(run: Run, record: StoredStep): void {
     const { workflow } = this.replay.services;
     const { cancelWith, timeoutMs, pipeline, onExhausted = workflow.retry.onExhausted } = this.options;
-    const round = record.round === undefined ? '' : `.${record.round}`;
-    const event = {
-      ...this.event,
-      workflowstep: callIdOf(run.head, record),
-      workflowcall: (record.round ?? record.repeat) === undefined ? 'first' : 'retry',
-      ...(record.isCorrected && { workflowcorrected: 'true' }),
-      ...(record.wasUndone && { workflowundone: 'true' }),
-      workflowparent: parentIdOf(this.replay.services),
-    };
+    const { partitionkey = this.event.subject } = this.event;
+    const round = roundSuffixOf(record);
+    const event = this.#eventOf(run, record);
     if (cancelWith !== undefined && partitionkey !== undefined) {
       const withdraws = event.workflowstep + (run.head.cause ?? '');
       record.cancel = this.addressed({ type: cancelWith, partitionkey, withdraws }, `${round}:cancel`);
@@ -180,6 +180,19 @@ export class Call extends Send {
       repeat: record.repeat,
     };
     run.startTask(record, { request, timeoutMs: timeoutMs === undefined ? undefined : Math.max(1, timeoutMs) }, child);
+  }
+
+  /** Adds the attributes by which a called run tells a new call from a repeated one. */
+  #eventOf(run: Run, record: StoredStep) {
+    const isFirst = record.round === undefined && record.repeat === undefined;
+    return {
+      ...this.event,
+      workflowstep: callIdOf(run.head, record),
+      workflowcall: isFirst ? 'first' : 'retry',
+      ...(record.isCorrected && { workflowcorrected: 'true' }),
+      ...(record.wasUndone && { workflowundone: 'true' }),
+      workflowparent: parentIdOf(this.replay.services),
+    };
   }
 
   override async read(record: StoredStep): Promise<Outcome> {
@@ -203,6 +216,12 @@ export class Call extends Send {
     return digestOf(this.topicName, this.options.pipeline, named.sort(), content);
   }
 
+  #identityDigest(): string | undefined {
+    const { id, partitionkey = this.event.subject } = this.event;
+    if ((id ?? partitionkey) === undefined) return undefined;
+    return digestOf(String(id), String(partitionkey));
+  }
+
   async #reply(): Promise<unknown> {
     const result = this.record?.result;
     const schema = typeof this.topic === 'string' || result === undefined ? undefined : this.topic.reply;
@@ -211,33 +230,66 @@ export class Call extends Send {
   }
 }
 
+function hasChanged(storedDigest: string | undefined, digest: string | undefined): boolean {
+  return storedDigest !== undefined && storedDigest !== digest;
+}
+
+export type CallError = NonNullable<TaskOutcome['error']>;
+
 /** @param thenEveryMs  the workflow's */
 export function endCall(run: Run, record: StoredStep, { result, error }: TaskOutcome, thenEveryMs?: number): void {
-  // The run is being undone, and has only waited to learn what to undo.
-  const isLate = record.lastAttempt !== undefined;
   if (error === undefined) {
     delete record.cancel;
-    return run.end(record, isLate ? 'abandoned' : 'done', { result });
+    return run.end(record, isLate(record) ? 'abandoned' : 'done', { result });
   }
-  const failure = { ...failureOf(error), stack: stackOf(error.cause) };
-  const { name, code, message } = propertiesOf(error.cause);
-  if (name === NOTICES.failedJob) failure.error = messageOf(`its job has used up its attempts: ${message}`);
+  if (isUnanswered(error)) record.isUncertain = true;
+  const canHold = run.rules.holdsErrors && !record.throwsIfExhausted && !isLate(record);
+  if (canHold && !hasFailedForGood(error)) holdCall(run, record, error, thenEveryMs);
+  else failCall(run, record, error);
+}
+
+function holdCall(run: Run, record: StoredStep, error: CallError, thenEveryMs: number | undefined): void {
+  // The request stays open, and a retry redrives its dead letter.
+  if (error.code === 'dead-letter') return run.hold(record, { ...failureOfCall(error), thenEveryMs });
+  delete record.task;
+  record.repeat = (record.repeat ?? 0) + 1;
+  if (error.code === 'discarded') run.save(record);
+  else run.hold(record, { ...failureOfCall(error), thenEveryMs: undefined });
+}
+
+function failCall(run: Run, record: StoredStep, error: CallError): void {
   const isOpen = run.rules.holdsErrors && error.code === 'dead-letter';
-  const isUnanswered = code === NO_REPLY_CODE;
-  if (isUnanswered) record.isUncertain = true;
-  const isFinal =
-    (FINAL.includes(error.code) && !isUnanswered) || (name === 'NonRetryableError' && !INVALID.includes(code));
-  if (run.rules.holdsErrors && !isFinal && !isLate && !record.throwsIfExhausted) {
-    if (!isOpen) Object.assign(record, { task: undefined, repeat: (record.repeat ?? 0) + 1 });
-    if (error.code === 'discarded') return void run.save(record);
-    return run.hold(record, { ...failure, thenEveryMs: isOpen ? thenEveryMs : undefined });
-  }
   if (isOpen) run.abortTask(record);
-  // After a timeout the child may still run, and so may a dead letter. So a failure of the run cancels it.
-  if (error.code !== 'timeout' && !isUnanswered && !(isOpen && !isFinal)) delete record.cancel;
+  // If the child may still run, the record keeps its cancel, which a failure of the run then sends.
+  const mayBeRedriven = isOpen && !hasFailedForGood(error);
+  const mayStillRun = mayBeRedriven || error.code === 'timeout' || isUnanswered(error);
+  if (!mayStillRun) delete record.cancel;
   if (error.isUncertain) record.isUncertain = true;
-  else if (isLate && !record.isUncertain) record.hasNoEffect = true;
-  run.end(record, isLate ? 'abandoned' : 'failed', failure);
+  if (!isLate(record)) return run.end(record, 'failed', failureOfCall(error));
+  if (!record.isUncertain) record.hasNoEffect = true;
+  run.end(record, 'abandoned', failureOfCall(error));
+}
+
+/** Whether the run is being undone, and has only waited for this call to learn what to undo. */
+function isLate({ lastAttempt }: StoredStep): boolean {
+  return lastAttempt !== undefined;
+}
+
+function isUnanswered({ cause }: CallError): boolean {
+  return propertiesOf(cause).code === NO_REPLY_CODE;
+}
+
+function hasFailedForGood(error: CallError): boolean {
+  const { name, code } = propertiesOf(error.cause);
+  if (name === 'NonRetryableError' && !INVALID.includes(code)) return true;
+  return FINAL.includes(error.code) && !isUnanswered(error);
+}
+
+function failureOfCall(error: CallError): Partial<StoredStep> {
+  const failure = { ...failureOf(error), stack: stackOf(error.cause) };
+  const { name, message } = propertiesOf(error.cause);
+  if (name === NOTICES.failedJob) failure.error = messageOf(`its job has used up its attempts: ${message}`);
+  return failure;
 }
 
 export function cancelChild(run: Run, record: StoredStep): void {

@@ -29,8 +29,9 @@ import { type Scope, scopes } from '../../runs/scope.ts';
 import { asTaskResult, copyOf } from '../../runs/values.ts';
 import type { StepOptions } from '../context.ts';
 import { type Replay, Request } from '../replay/replay.ts';
-import type { Run, StoredStep } from '../stored/run.ts';
-import { callIdOf, causeIn } from './ids.ts';
+import type { StoredStep } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
+import { callIdOf, causeIn, roundSuffixOf } from './ids.ts';
 
 const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel', 'limiter'];
 /** What an HTTP header carries unchanged. */
@@ -78,7 +79,7 @@ export class Step extends Request {
       return run.startTask(record, taskOf(this.options, record.undo));
     }
     if (this.options.thenEveryMs !== record.thenEveryMs) record.thenEveryMs = this.options.thenEveryMs;
-    const isRetried = record.heldIn !== undefined && !run.held.has(record);
+    const isRetried = run.isReleased(record);
     if (isRetried) Object.assign(record, { heldIn: undefined, attempts: 0, dueAtMs: undefined });
     // An attempt of `thenEveryMs` is under way, and must not lose its outcome.
     if (isRetried && record.task !== undefined) run.save(record);
@@ -142,7 +143,7 @@ export class Step extends Request {
   #idOf({ name, nth = 1, round, hasRawId }: StoredStep, kind: string): string {
     const tail =
       hasRawId || HEADER_VALUE.test(name) ? `:${name}` : `*:${encodeURIComponent(Buffer.from(name).toString())}`;
-    return `${this.replay.run.head.id}${round === undefined ? '' : `.${round}`}:${kind}:${nth}${tail}`;
+    return `${this.replay.run.head.id}${roundSuffixOf({ round })}:${kind}:${nth}${tail}`;
   }
 }
 
@@ -154,9 +155,13 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   record.checkpoint = checkpoint;
   delete record.task;
   // It stays pending: the run abandons it, or starts it again if `run` asks for it.
-  if (error.code === SKIPPED || record.lastAttempt === 0)
-    return void run.save(Object.assign(record, { attempts: attempts - 1 }));
+  if (error.code === SKIPPED || record.lastAttempt === 0) return void run.save(record, { attempts: attempts - 1 });
   if (error.code === DECLARED) return run.end(record, 'failed', { attempts, ...failureOf(error.cause) });
+  failOrHold(run, record, error, attempts);
+}
+
+/** The step has used up its attempts, or has returned an invalid result. */
+function failOrHold(run: Run, record: StoredStep, error: NonNullable<TaskOutcome['error']>, attempts: number): void {
   // An invalid result holds the run: the step's work has succeeded, and a fallback would repeat it.
   if (error.code === USAGE_CODE) delete record.thenEveryMs;
   const mayFail = record.throwsIfExhausted && (error.code !== USAGE_CODE || run.head.undoing);

@@ -14,7 +14,8 @@ import type { WaitOptions } from '../context.ts';
 import { RacedWait, type SimilarWaits } from '../old-rules/lost-waits.ts';
 import { type Match, sortedFields } from '../replay/open-waits.ts';
 import { type Replay, Request } from '../replay/replay.ts';
-import type { Run, StoredEvent, StoredStep } from '../stored/run.ts';
+import type { StoredEvent, StoredStep } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
 import { WaitCounts } from './wait-counts.ts';
 
 const OPTIONS = ['timeoutMs', 'schema', 'match'];
@@ -153,17 +154,25 @@ export async function endNextWait(
 ): Promise<boolean> {
   const { run, waiting } = replay;
   const oldest = waiting.nextPair();
-  const untilMs =
-    oldest?.event.storedAtMs ?? (timer === undefined ? -1 : Math.max(timer.atMs, Number(timer.data) || 0));
-  const expired = waiting.firstDue(untilMs, ({ record }, atMs) =>
-    oldest === undefined ? record !== undefined && !run.isUncommitted(record) && hasFired(timer, atMs) : atMs < untilMs,
-  );
+  const expired = oldest === undefined ? dueByTimer(replay, timer) : dueBefore(replay, oldest.event);
   const next = expired ?? oldest?.wait;
   if (next?.record === undefined) return false;
   if (expired !== undefined) run.end(next.record, 'done');
   else if (oldest?.wait instanceof Wait) await oldest.wait.take(run, next.record, oldest.event, current);
   if (next.record.status === 'done') replay.update(next);
   return true;
+}
+
+function dueBefore({ waiting }: Replay, { storedAtMs }: StoredEvent): Request | undefined {
+  return waiting.firstDue(storedAtMs, (_, atMs) => atMs < storedAtMs);
+}
+
+/** A timer ends only waits that were committed before it fired. */
+function dueByTimer({ run, waiting }: Replay, timer: Timer | undefined): Request | undefined {
+  if (timer === undefined) return undefined;
+  const untilMs = Math.max(timer.atMs, Number(timer.data) || 0);
+  const isCommitted = ({ record }: Request) => record !== undefined && !run.isUncommitted(record);
+  return waiting.firstDue(untilMs, (wait, atMs) => isCommitted(wait) && hasFired(timer, atMs));
 }
 
 export function hasFired(timer: Timer | undefined, atMs: number): boolean {

@@ -3,9 +3,16 @@
 import { appendFileSync } from 'node:fs';
 import { UsageError } from '../../runs/errors.ts';
 import { hasEnded } from '../../runs/run-state.ts';
-import type { Run } from './run.ts';
+import type { RunHead } from './head.ts';
 
-const INVARIANTS: Readonly<Record<string, (run: Run) => boolean>> = {
+interface CheckedRun {
+  readonly head: RunHead;
+  readonly pending: ReadonlySet<unknown>;
+  readonly start: unknown;
+  readonly result: unknown;
+}
+
+const INVARIANTS: Readonly<Record<string, (run: CheckedRun) => boolean>> = {
   'only an open run has pending steps': ({ head, pending }) => head.status === 'running' || pending.size === 0,
   'only an open run is undone': ({ head }) => head.status === 'running' || head.undoing === undefined,
   'a started run has its event': ({ head, start }) => head.status === 'not-started' || start !== undefined,
@@ -20,15 +27,17 @@ const CHECKS = Object.entries(INVARIANTS);
 export class BrokenInvariant extends UsageError {}
 
 /** Call it at the start of a turn, because a repair may have broken some. @returns the check for the turn's end */
-export function watchInvariants(run: Run): () => void {
+export function watchInvariants(run: CheckedRun): () => void {
   const kept = CHECKS.filter(([, holds]) => holds(run));
   return () => {
-    const [broken] = kept.find(([, holds]) => !holds(run)) ?? [];
-    if (broken === undefined) return;
-    const error = new BrokenInvariant(`a bug in Threadkeeper would break the rule "${broken}": please report it`);
-    // The project's tests fail on it, as on the runtime's invariants: see runtime/kit/test-checks.ts.
-    const file = process.env.TK_TEST_VIOLATIONS_FILE;
-    if (file !== undefined) appendFileSync(file, `${JSON.stringify(error.stack)}\n`);
-    throw error;
+    for (const [rule, holds] of kept) if (!holds(run)) throw brokenInvariant(rule);
   };
+}
+
+export function brokenInvariant(rule: string): BrokenInvariant {
+  const error = new BrokenInvariant(`a bug in Threadkeeper would break the rule "${rule}": please report it`);
+  // The project's tests fail on it, as on the runtime's invariants: see runtime/kit/test-checks.ts.
+  const file = process.env.TK_TEST_VIOLATIONS_FILE;
+  if (file !== undefined) appendFileSync(file, `${JSON.stringify(error.stack)}\n`);
+  return error;
 }

@@ -8,8 +8,6 @@
  * A hold is no phase. An open run can be held in any of them, and a retry continues it there.
  */
 
-import type { LabelSettings } from '../../../core/hooks/index.ts';
-import { isLabelledRunning } from '../../runs/commands.ts';
 import type { WorkflowRun } from '../../runs/run-state.ts';
 
 export type Phase =
@@ -26,7 +24,7 @@ export type Phase =
   | 'failed'
   | 'cancelled';
 
-/** What decides a run's life. A `RunHead` has it, and so has a whole `WorkflowRun`, which was the state up to data format 6. */
+/** What decides a run's life. A `RunHead` has it, and so has a whole `WorkflowRun`. */
 export interface Life extends Pick<WorkflowRun, 'status' | 'undoing' | 'dueAtMs' | 'version'> {
   readonly hasReturned?: true;
   readonly held?: object | undefined;
@@ -34,12 +32,12 @@ export interface Life extends Pick<WorkflowRun, 'status' | 'undoing' | 'dueAtMs'
 
 /** Null: nothing happens. */
 export interface Row {
-  /** Of a new start, with `restart`. See starts.ts. */
+  /** What a new start does, with `restart`. See starts.ts. */
   readonly start: 'begin' | 'join' | 'runNext' | 'runNextIfNew' | 'replace';
-  /** Of an event for a `waitFor`. */
+  /** What happens to an event for a `waitFor`. */
   readonly event: 'keep' | 'ignore';
   readonly cancel: 'cancel' | 'cancelEnding' | null;
-  /** Of a cancel with `undo: false`. */
+  /** What a cancel with `undo: false` does. */
   readonly skipUndo: Row['cancel'];
   /** What a retry does besides releasing a hold. */
   readonly retry: Rewind;
@@ -120,9 +118,4 @@ export function phaseOf({ status, undoing, hasReturned, dueAtMs }: Life): Phase 
 
 export function rowOf(life: Life): Row {
   return rulesOf(life).table[phaseOf(life)];
-}
-
-/** Whether a retry in its older form is on its way: it has already changed the run's label, but the run has not handled it yet. */
-export function isRetried(life: Life, labels: LabelSettings): boolean {
-  return isLabelledRunning(labels) && (life.held !== undefined || rowOf(life).retry === 'rewind');
 }

@@ -12,223 +12,39 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { CloudEvent, EmittedEvent, Entry, LabelSettings, TaskSetting } from '../../../core/hooks/index.ts';
-import type { Askers } from '../../runs/callers.ts';
+import type { EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
-import type { KeptOutcomes } from '../../runs/outcomes.ts';
 import { plainSizeOf } from '../../runs/plain-json.ts';
-import { type Refusal, showsRefusal } from '../../runs/refused-start.ts';
-import {
-  type EarlyEvent,
-  type ErrorRecord,
-  idOf,
-  labelOf,
-  ON_FAILURE,
-  type StepName,
-  type StepRecord,
-  type UndoRecord,
-  type WorkflowRun,
-} from '../../runs/run-state.ts';
-import { type SchemaOutput, sizeOf } from '../../runs/values.ts';
+import { idOf, labelOf, type StepName } from '../../runs/run-state.ts';
+import { sizeOf } from '../../runs/values.ts';
+import { emptyHead, type RunHead } from './head.ts';
 import { KNOWN_EVENT_PREFIX, type KnownEvent, KnownEvents } from './known-events.ts';
 import { type Phase, phaseOf, type Row, type Rules, rowOf, rulesOf } from './phases.ts';
+import {
+  type ChildAddress,
+  entryName,
+  isHeld,
+  isLeftover,
+  type NewStart,
+  type StoredEvent,
+  type StoredStart,
+  type StoredStep,
+  type TaskData,
+  taskNameOf,
+} from './records.ts';
+import { addBytes, clearRun, holdRun, stampCommit, takeNumber } from './transitions.ts';
 
 export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
 /** Far enough below the runtime's limits for one result that the last change always fits. */
 const COMMIT_MAX = { changes: 400, bytes: 2_000_000 } as const;
 const LEFTOVERS_PER_COMMIT = 1000;
-const LABEL_MAX = 200;
 const UNITS = Object.entries({ h: 3_600_000, min: 60_000, s: 1000 });
-
-export interface RunHead
-  extends Refusal,
-    Pick<
-      WorkflowRun,
-      | 'workflow'
-      | 'id'
-      | 'startedAtMs'
-      | 'endedAtMs'
-      | 'callers'
-      | 'undoing'
-      | 'error'
-      | 'stack'
-      | 'version'
-      | 'dueAtMs'
-    > {
-  /** A held run is `running`, and has `held`. */
-  status: Exclude<WorkflowRun['status'], 'held'>;
-  /** Why it is held: derived at each commit, from `stuck` and its steps. */
-  held?: { readonly error: string; readonly stack?: string | undefined; readonly step?: string } | undefined;
-  /** How often it was retried. */
-  retries?: number;
-  /** See fit.ts. */
-  consumed?: { readonly upTo: number; readonly putOffAfter?: number | undefined } | undefined;
-  /** A hold has reported a swallowed event. Waits that had ended by this `order` don't hold the run again. */
-  reportedUpTo?: number;
-  /** What has failed the run. `step` is set for a `StepError`. */
-  failure?: (ErrorRecord & { readonly step?: string | undefined }) | undefined;
-  /** Tells the runs of its key apart. Absent for the first. */
-  number?: number;
-  /** Steps and events up to this number belong to a run that it has replaced. Each commit removes some. */
-  replacedUpTo?: number;
-  /** See results.ts. */
-  asked?: { readonly waiting: Askers } | undefined;
-  kept?: KeptOutcomes | undefined;
-  /** Changes with each commit. A cached run is used only if its token matches. */
-  token: string;
-  /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
-  cause?: string;
-  /** The last number that a step or an event was given. */
-  order: number;
-  /** The size of the run's results and early events. */
-  bytes: number;
-  stepCount?: number | undefined;
-  earlyCount?: number | undefined;
-  /** `run` has returned, so nothing will be undone. */
-  hasReturned?: true;
-  /** A cancel waits for running steps, whose results still reach `run`. */
-  isCancelling?: true;
-  /** A cancel has asked for no further undos. */
-  skipsUndo?: true | undefined;
-  /** For a child: the one of its `callers` that is its parent's latest request. */
-  owner?: string | undefined;
-  /** For a child: it has told its parent that a pause keeps it from ending. */
-  isPaused?: true | undefined;
-  /** `run` itself has thrown a NonRetryableError, so the failure needs no attention. */
-  isExpected?: true;
-  /** An item of `map` has thrown at a new point, so no deploy is at fault if a replay does the same. */
-  hasItemThrown?: true;
-  /** `requested`: it is retried once it is undone. `resetting`: its failed and undone steps are being reset. */
-  retry?: 'requested' | 'resetting';
-  /** The whole run waits for a retry. Without a `version`, its next timer becomes a dead letter. */
-  stuck?: {
-    readonly error: string;
-    readonly stack?: string | undefined;
-    readonly rejectsCallers?: boolean;
-    hasLetter?: boolean;
-    /** Set if older code has stopped it: the wait until it next looks for code of its version. */
-    lookAfterMs?: number;
-    /** Set if an undo with `thenEveryMs` has stopped it. */
-    readonly undo?: { readonly step: string; readonly thenEveryMs: number } | undefined;
-  };
-}
-
-/** Whatever runs as a task. */
-interface TaskOwner {
-  /** The `ref` of its task, until that has an outcome. */
-  task?: string;
-}
-
-export interface StoredStep extends StepRecord, TaskOwner {
-  /** Names its entry. */
-  readonly number: number;
-  /** A replay settles steps in this order. A step gets a new one when it ends. */
-  order: number;
-  /** `events`: the undo has succeeded, and these are not committed yet. */
-  undo?: UndoRecord & TaskOwner & { events?: readonly EmittedEvent[]; thenEveryMs?: number | undefined };
-  /** It has ended, and `run` has not yet continued from it without throwing. */
-  isNew?: true;
-  output?: SchemaOutput | undefined;
-  /** For a wait: the number and the time of its event. */
-  arrival?: Pick<StoredEvent, 'number' | 'storedAtMs'>;
-  /** For a call: the event that cancels the child. */
-  cancel?: EmittedEvent;
-  /** The event that cancels the child has been sent. */
-  isCancelled?: true;
-  abortOnCancel?: true;
-  /** Set once the run is ending: the attempt that may still finish, or 0 if the task is aborted. */
-  lastAttempt?: number;
-  /** The run's `retries` when this step used up its attempts. Raising `retries` thus releases all held steps in one write. */
-  heldIn?: number | undefined;
-  /**
-   * The step's position among the run's outcomes when it was first held. In a `map`, each replay frees the step's slot at that same
-   * point.
-   */
-  heldAt?: number;
-  /** While it is held, it is tried again at this interval. */
-  thenEveryMs?: number | undefined;
-  /** For a child that the run no longer waits for. */
-  stop?: ChildStop;
-  /** For a held child: its start or its cancel is a dead letter. */
-  hasLetter?: true | undefined;
-  /** It is abandoned, and was never started or has thrown in every attempt. */
-  hasNoEffect?: true;
-  /** The checkpoint of the step's last task. */
-  checkpoint?: unknown;
-  /** For a call: how often it was sent before with the same idempotency key. */
-  repeat?: number | undefined;
-  /** For an open call of a run with a `version`: a digest of what it has sent. */
-  sent?: string | undefined;
-  /** Likewise, of that event's own id and key, if it has either. */
-  sentAs?: string | undefined;
-  /** For a call: a retry has sent another event than the first. */
-  isCorrected?: true;
-  /** For a call of a rewound run: it has had a reply, which was undone. */
-  wasUndone?: true | undefined;
-  /** Its `onExhausted` is `throw`. */
-  throwsIfExhausted?: true;
-  /** It has failed by using up its attempts. */
-  isExhausted?: true;
-  /** How often `retryRun` has given it a new id. */
-  round?: number | undefined;
-  /** `retryRun` has reset it, and `run` has not asked for it since. */
-  isReset?: true;
-  /** It is repeated after its undo, and keeps its `order`, so each race has the same winner as before. */
-  keepsOrder?: true | undefined;
-  /** Data format 6 has started it, with its name unescaped in its id. */
-  hasRawId?: true | undefined;
-}
-
-export interface ChildStop {
-  /** How many cancels were sent, and whether the last one was without undo. */
-  sent: number;
-  skipsUndo?: true | undefined;
-  /** What `run` gets once the child has ended. */
-  readonly timeout?: Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'>;
-  /** The cancel has come too late, and the record has the child's result. */
-  hasFinished?: true;
-}
-
-export interface StoredEvent extends EarlyEvent {
-  readonly number: number;
-  /** When its topic stored it. */
-  readonly storedAtMs: number;
-}
-
-export interface StoredStart {
-  readonly event: CloudEvent;
-  readonly offset?: number;
-  output?: SchemaOutput | undefined;
-}
-
-/** A start that has passed its schema. */
-export interface NewStart extends Pick<RunHead, 'id' | 'cause' | 'dueAtMs' | 'callers'> {
-  readonly number?: number | undefined;
-  readonly start: StoredStart;
-}
 
 /** The entries that a run has at most once, and seldom. */
 interface Extras {
   shown?: { readonly value?: unknown } | undefined;
   next?: NewStart | undefined;
   starts?: KnownStarts | undefined;
-}
-
-/** The `data` of each task. */
-export interface TaskData {
-  /** See `idOf`. */
-  readonly step: string;
-  /** Identifies the task, so that we cannot mistake it for a task of a run that was deleted or repaired. */
-  readonly ref: string;
-  /** For the request to a child: what a cancel needs once the run is gone. */
-  readonly child?: ChildAddress | undefined;
-}
-
-export interface ChildAddress {
-  readonly topic: string;
-  readonly key: string;
-  /** The attribute `workflowstep` of its start. */
-  readonly callId: string;
 }
 
 export class Run {
@@ -261,7 +77,7 @@ export class Run {
   readonly #leftovers: string[] = [];
 
   static empty(workflow: string): Run {
-    return new Run({ workflow, status: 'not-started', callers: [], token: '', order: 0, bytes: 0 }, []);
+    return new Run(emptyHead(workflow), []);
   }
 
   constructor(head: RunHead, entries: readonly Entry[]) {
@@ -294,10 +110,11 @@ export class Run {
 
   /** Whether only a retry or a cancel continues it. */
   get isStopped(): boolean {
-    return this.head.stuck !== undefined && (!this.rules.stopsByLetter || this.head.stuck.hasLetter === true);
+    const { stuck } = this.head;
+    return this.rules.stopsByLetter ? stuck?.hasLetter === true : stuck !== undefined;
   }
 
-  /** The next commit should take no more. */
+  /** Whether the next commit should take no more changes. */
   get isFull(): boolean {
     return this.#entries.size >= COMMIT_MAX.changes || !this.hasRoomForTask;
   }
@@ -318,6 +135,16 @@ export class Run {
   /** Whether this turn has created the step. */
   isUncommitted(step: StoredStep): boolean {
     return this.#created.has(step);
+  }
+
+  /** Whether a retry has ended the step's hold, and the step has not started since. */
+  isReleased(step: StoredStep): boolean {
+    return step.heldIn !== undefined && !this.held.has(step);
+  }
+
+  /** Whether a pending step waits neither for its task nor for a retry. */
+  needsStart(step: StoredStep): boolean {
+    return step.heldIn === undefined ? step.task === undefined : this.isReleased(step);
   }
 
   setStart(start: StoredStart | undefined): void {
@@ -341,21 +168,10 @@ export class Run {
 
   /** Makes room for the key's next run. */
   clear(): void {
-    const { head } = this;
-    const { workflow, token, order, asked, kept, deadStart, refusedAtMs } = head;
     for (const step of this.steps.values()) this.#leftovers.push(entryName('step', step));
     for (const early of this.early.values()) this.#leftovers.push(entryName('early', early));
     for (const all of [this.steps, this.early, this.pending, this.held]) all.clear();
-    for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
-    Object.assign(head, Run.empty(workflow).head, {
-      token,
-      order,
-      asked,
-      kept,
-      deadStart,
-      refusedAtMs,
-      replacedUpTo: order,
-    });
+    clearRun(this.head);
     this.setResult(undefined);
     this.setExtra('shown', undefined);
   }
@@ -363,35 +179,43 @@ export class Run {
   /** Records a step as pending. It may have been abandoned or reset before. */
   begin({ kind, name, nth }: StepName, fields?: Partial<StoredStep>): StoredStep {
     const before = this.steps.get(idOf({ kind, name, nth }));
-    const order = before?.keepsOrder ? before.order : ++this.head.order;
-    const { number = order, round, keepsOrder, hasRawId, repeat, checkpoint } = before ?? {};
-    const step: StoredStep = { kind, name, nth, status: 'pending', startedAtMs: this.nowMs, number, order };
+    const order = this.#nextOrderOf(before);
+    const step: StoredStep = { kind, name, nth, status: 'pending', startedAtMs: this.nowMs, number: order, order };
     if (before === undefined) this.#created.add(step);
-    else if (before.wasUndone) step.wasUndone = true;
-    return this.save(Object.assign(step, before && { round, keepsOrder, hasRawId, repeat, checkpoint }, fields));
+    else {
+      const { number, round, keepsOrder, hasRawId, repeat, checkpoint, wasUndone } = before;
+      Object.assign(step, { number, round, keepsOrder, hasRawId, repeat, checkpoint, wasUndone });
+    }
+    return this.save(step, fields);
   }
 
   end(step: StoredStep, status: 'done' | 'failed' | 'abandoned', fields?: Partial<StoredStep>): void {
-    const order = step.keepsOrder ? step.order : ++this.head.order;
-    const isNew = (status !== 'abandoned' && step.kind !== 'emit') || step.hasLost;
-    const cleared = { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined };
+    const order = this.#nextOrderOf(step);
+    const reachesRun = status !== 'abandoned' && step.kind !== 'emit';
+    Object.assign(step, { status, order, isNew: reachesRun || step.hasLost, endedAtMs: this.nowMs });
+    Object.assign(step, { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined });
     if (step.sent !== undefined) Object.assign(step, { sent: undefined, sentAs: undefined });
-    this.head.bytes += this.#sizeOfResult(fields?.result);
-    this.save(Object.assign(step, { status, order, isNew, endedAtMs: this.nowMs }, cleared, fields));
+    addBytes(this.head, this.#sizeOfResult(fields?.result));
+    this.save(step, fields);
+  }
+
+  #nextOrderOf(step: StoredStep | undefined): number {
+    return step?.keepsOrder ? step.order : takeNumber(this.head);
   }
 
   hold(step: StoredStep, fields: Partial<StoredStep>): void {
-    const { head } = this;
-    if (this.phase === 'advancing' && !step.hasLost && step.stop === undefined) step.heldAt ??= ++head.order;
-    const { thenEveryMs } = Object.assign(step, fields);
-    const dueAtMs = thenEveryMs && Math.ceil(this.nowMs + thenEveryMs);
-    this.save(Object.assign(step, { heldIn: head.retries ?? 0, dueAtMs }));
+    const { retries = 0 } = this.head;
+    const isAwaited = this.phase === 'advancing' && !step.hasLost && step.stop === undefined;
+    if (isAwaited) step.heldAt ??= takeNumber(this.head);
+    Object.assign(step, fields);
+    const dueAtMs = step.thenEveryMs && Math.ceil(this.nowMs + step.thenEveryMs);
+    this.save(step, { heldIn: retries, dueAtMs });
   }
 
   /** Ends a child's hold, if it has one. */
   release(step: StoredStep): void {
     const cleared = { heldIn: undefined, hasLetter: undefined, dueAtMs: undefined, error: undefined, stack: undefined };
-    this.save(Object.assign(step, cleared, { thenEveryMs: undefined }));
+    this.save(step, { ...cleared, thenEveryMs: undefined });
   }
 
   /** Ends an undo that has succeeded, with its events. @returns whether the step had one */
@@ -404,7 +228,8 @@ export class Run {
   }
 
   /** The commit stores the step as it is by then. */
-  save(step: StoredStep): StoredStep {
+  save(step: StoredStep, changes?: Partial<StoredStep>): StoredStep {
+    Object.assign(step, changes);
     this.#index(step);
     this.#entries.set(entryName('step', step), step);
     this.#changedBytes += this.#sizeOfResult(step.result) + sizeOf(step.output) + sizeOf(step.checkpoint);
@@ -421,14 +246,14 @@ export class Run {
   addEarly(early: StoredEvent): void {
     this.early.set(early.number, early);
     this.#entries.set(entryName('early', early), early);
-    this.head.bytes += sizeOf(early.event);
+    addBytes(this.head, sizeOf(early.event));
   }
 
   removeEarly(early: StoredEvent): void {
     if (!this.early.delete(early.number)) return;
     if (early.number > this.#committedOrder) this.#entries.delete(entryName('early', early));
     else this.#entries.set(entryName('early', early), null);
-    this.head.bytes = Math.max(0, this.head.bytes - sizeOf(early.event));
+    addBytes(this.head, -sizeOf(early.event));
   }
 
   /** Starts the task of a step, or of its undo once it has one. */
@@ -463,13 +288,13 @@ export class Run {
 
   /** Makes the run wait for a retry, because this step's undo has failed. */
   stopAtUndo(step: StoredStep, thenEveryMs?: number): void {
-    this.head.stuck = {
+    holdRun(this.head, {
       error: `the undo of ${labelOf(step)} failed: ${step.undo?.error}${intervalText(thenEveryMs)}`,
       undo: thenEveryMs === undefined ? undefined : { step: idOf(step), thenEveryMs },
       stack: step.undo?.stack,
       rejectsCallers: this.rules.stopsByLetter,
       hasLetter: step.undo?.status === 'stuck',
-    };
+    });
   }
 
   emit(emitted: EmittedEvent): void {
@@ -480,9 +305,14 @@ export class Run {
   /** The changes since the last call, as a handler's result. */
   takeChanges() {
     for (const name of this.#leftovers.splice(-LEFTOVERS_PER_COMMIT)) this.#entries.set(name, null);
-    const counts = { stepCount: this.steps.size, earlyCount: this.early.size || undefined };
+    stampCommit(this.head, {
+      stepCount: this.steps.size,
+      earlyCount: this.early.size || undefined,
+      held: this.whyHeld,
+      token: this.#nextToken,
+    });
     const changes = {
-      state: Object.assign(this.head, counts, { held: this.whyHeld, token: this.#nextToken }),
+      state: this.head,
       entries: Object.fromEntries(this.#entries),
       ...(this.#tasks.size > 0 && { tasks: Object.fromEntries(this.#tasks) }),
       ...(this.#events.length > 0 && { events: this.#events.splice(0) }),
@@ -494,30 +324,6 @@ export class Run {
     this.#tasks.clear();
     this.#created.clear();
     return changes;
-  }
-
-  /** @param undoing  the step whose undo is next */
-  labels(undoing?: StoredStep, awaited: ReadonlySet<StoredStep> = this.pending): LabelSettings {
-    const { workflow, status, stuck, error = 'failed', isExpected, version, dueAtMs, startedAtMs } = this.head;
-    const [oldest] = awaited;
-    const more = awaited.size > 1 ? ` and ${awaited.size - 1} more` : '';
-    const next = undoing === undefined ? oldest && labelOf(oldest) + more : `the undo of ${labelOf(undoing)}`;
-    const held = this.whyHeld;
-    const last = this.steps.get(idOf(ON_FAILURE));
-    const failure = last?.status === 'failed' ? `onFailure failed: ${last.error}` : isExpected ? undefined : error;
-    const short = (text?: string) => text?.slice(0, LABEL_MAX);
-    // It has no `problem`, because its dead letter already counts as failed work.
-    if (showsRefusal(this.head))
-      return { workflow: short(workflow), status: 'failed', started: new Date(this.head.refusedAtMs ?? 0).toJSON() };
-    return {
-      workflow: short(workflow),
-      status: held ? 'held' : status,
-      waitsFor: held ? 'a retry' : stuck ? 'a redrive' : dueAtMs ? 'its delay' : short(next),
-      problem: short(status === 'failed' ? failure : (held ?? stuck)?.error),
-      version: version?.toString(),
-      started: startedAtMs === undefined ? undefined : (new Date(startedAtMs).toJSON() ?? undefined),
-      delayed: dueAtMs === undefined ? undefined : 'true',
-    };
   }
 
   get whyHeld(): RunHead['held'] {
@@ -560,26 +366,4 @@ function intervalText(thenEveryMs: number | undefined): string {
   if (!thenEveryMs) return '';
   const [unit, ms] = UNITS.find(([, one]) => thenEveryMs % one === 0) ?? ['ms', 1];
   return `. It is tried again every ${thenEveryMs / ms} ${unit} (thenEveryMs)`;
-}
-
-/** The name of a step's task. Readers of the run's stream see that name, so an ordinary step's task has just the step's name. */
-export function taskNameOf({ kind, name, nth, undo }: StepRecord): string {
-  const isPlain = kind === undefined && nth === undefined && undo === undefined && !name.includes('#');
-  return isPlain ? name : `${name}#${undo === undefined ? (kind ?? 'step') : `undo${kind ?? ''}`}${nth ?? 1}`;
-}
-
-export function isHeld({ retries = 0 }: RunHead, { status, heldIn }: StoredStep): boolean {
-  return status === 'pending' && heldIn === retries;
-}
-
-export function isLeftover({ replacedUpTo }: RunHead, entry: string): boolean {
-  return replacedUpTo !== undefined && Number(/^(?:step|early)\/(\d+)$/.exec(entry)?.[1]) <= replacedUpTo;
-}
-
-export function byOrder(a: Pick<StoredStep, 'order'>, b: Pick<StoredStep, 'order'>): number {
-  return a.order - b.order;
-}
-
-function entryName(list: 'step' | 'early', { number }: { readonly number: number }): string {
-  return `${list}/${String(number).padStart(8, '0')}`;
 }

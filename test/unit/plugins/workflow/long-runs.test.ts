@@ -11,7 +11,7 @@ import {
   type WorkflowContext,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
-import type { RunHead } from '../../../../plugins/workflow/stored/run.ts';
+import type { RunHead } from '../../../../plugins/workflow/stored/head.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';

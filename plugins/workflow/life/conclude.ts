@@ -1,0 +1,91 @@
+/** `run` has returned or thrown, or has misused its context. Decides whether the run gets its result, fails, or is held. */
+
+import { messageOf, propertiesOf, recordOf, stackOf, UsageError } from '../../runs/errors.ts';
+import { labelOf } from '../../runs/run-state.ts';
+import { asStored, check } from '../../runs/values.ts';
+import { StepError } from '../context.ts';
+import { deployFault } from '../old-rules/error-classes.ts';
+import { withoutLosers } from '../old-rules/lost-waits.ts';
+import { findSwallowedEvent } from '../old-rules/swallowed-events.ts';
+import { allowFix } from '../replay/plain-awaits.ts';
+import { recordEmits, recordShown } from '../replay/record.ts';
+import type { Replay, Request } from '../replay/replay.ts';
+import { isDeclared, UnsupportedError } from '../steps/step-error.ts';
+import { andMore } from '../stored/labels.ts';
+import { beginFailure, beginReturn, noteSwallowedEvent } from '../stored/transitions.ts';
+import type { Turn } from './turn.ts';
+
+const NAMED_MAX = 5;
+
+export async function conclude(turn: Turn, replay: Replay): Promise<void> {
+  const { head, rules } = turn.run;
+  const { returned } = replay;
+  if (!replay.isRepeating) recordShown(replay);
+  allowFix(replay);
+  // These holds come before anything is recorded, so the fix is free to take another path from here.
+  if (rules.holdsErrors) holdIfInDoubt(turn, replay);
+  else if (returned === null) holdIfDeployIsAtFault(turn, replay);
+  if (head.stuck) return;
+  if (returned !== null) beginReturn(head);
+  const hasSentAll = await recordEmits(replay);
+  if (!hasSentAll) return;
+  if (returned !== null && replay.misuse === null) await storeResult(turn, replay, returned.value);
+  else onError(turn, replay.error);
+}
+
+function holdIfInDoubt(turn: Turn, replay: Replay): void {
+  const hasFailed = replay.returned === null || replay.misuse !== null;
+  if (hasFailed && !isDeclared(replay.error)) return turn.hold(replay.error);
+  const swallowed = findSwallowedEvent(replay, hasFailed ? 'fail' : 'return');
+  if (swallowed === undefined) return;
+  noteSwallowedEvent(turn.run.head);
+  turn.hold(swallowed);
+}
+
+function holdIfDeployIsAtFault(turn: Turn, replay: Replay): void {
+  const why = deployFault(replay, replay.error);
+  if (why !== undefined) turn.hold(replay.error, { why });
+}
+
+function onError(turn: Turn, error: unknown): void {
+  const { head, rules } = turn.run;
+  const HoldingError = rules.holdsErrors ? UsageError : UnsupportedError;
+  if (head.hasReturned || error instanceof HoldingError) return turn.hold(error);
+  const step = error instanceof StepError ? error.step : undefined;
+  const isOnPurpose = step === undefined && propertiesOf(error).retryable === false && !(error instanceof UsageError);
+  beginFailure(head, {
+    error: messageOf(error),
+    stack: stackOf(error),
+    failure: { ...recordOf(error), step },
+    isExpected: isOnPurpose || undefined,
+  });
+  turn.warn('failed', `the run has failed: ${head.error}`, error);
+}
+
+async function storeResult(turn: Turn, replay: Replay, returned: unknown): Promise<void> {
+  const what = 'the result of run';
+  try {
+    const value = asStored(returned, what, (found) => turn.warn('Buffer', `${what} has ${found}`));
+    const checked = await check(turn.workflow.reply, value, what);
+    if ('error' in checked) throw checked.error;
+    turn.run.setResult({ value });
+  } catch (error) {
+    return turn.hold(error);
+  }
+  const awaitable = [...replay.requests.values()].filter(({ kind }) => kind !== 'emit');
+  const forgotten = awaitable.filter((request) => replay.open.has(request) || !request.use.isAwaited);
+  dropForgotten(replay, forgotten);
+}
+
+/** `run` has returned without these requests. Logs them, and leaves out all that have no record yet. */
+export function dropForgotten(replay: Replay, requests: readonly Request[]): void {
+  const names = withoutLosers(replay, requests)
+    .filter(({ hasLost }) => !hasLost)
+    .map(labelOf);
+  replay.unrecorded.clear();
+  if (names.length === 0) return;
+  const named = andMore(names.slice(0, NAMED_MAX).join(', '), names.length - NAMED_MAX);
+  const fix = 'Use race instead of Promise.race, or put await before it, and use for...of or map instead of forEach';
+  const text = `${named} ${names.length > 1 ? 'are' : 'is'} not awaited: run has returned, and what has not started is left out`;
+  replay.services.warn(`await ${names[0]}`, `${text}. ${fix}`);
+}

@@ -1,0 +1,93 @@
+/** What a turn does with an event. */
+
+import type { CloudEvent } from '../../../core/hooks/index.ts';
+import { storedAtMsOf } from '../../runs/commands.ts';
+import { showsRefusal } from '../../runs/refused-start.ts';
+import { hasEnded } from '../../runs/run-state.ts';
+import type { Warn } from '../../runs/scope.ts';
+import { askForResult } from '../earlier-releases/result-requests.ts';
+import { type HandlerCall, inputOf } from '../inputs.ts';
+import { noteRefusal } from '../stored/transitions.ts';
+import { obey } from './commands.ts';
+import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
+import { obeyParent } from './parent.ts';
+import { proceed } from './proceed.ts';
+import { rememberEvent, skipRepeat } from './repeats.ts';
+import { keepsEventForNext, recordStart } from './starts.ts';
+import type { Turn } from './turn.ts';
+
+export async function takeEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Promise<void> {
+  const { run } = turn;
+  if (run.phase === 'empty') expireEarlyEvents(turn);
+  const isRecorded = await recordEvent(turn, event, call);
+  if (isRecorded) await continueAfter(turn, event);
+  else await addEarlyEvent(turn, event, storedAtMsOf(call, run.nowMs));
+  rememberEvent(turn, event);
+}
+
+/** Commits the event without what follows from it. A timer then continues the run. */
+export async function takeEventAlone(turn: Turn, event: CloudEvent, call: HandlerCall): Promise<void> {
+  const { run, timers } = turn;
+  const isRecorded = await recordEvent(turn, event, call);
+  if (!isRecorded) keepEvent(run, event, storedAtMsOf(call, run.nowMs));
+  rememberEvent(turn, event);
+  if (run.isStopped) return;
+  timers.forget = null;
+  timers.continue = { at: run.nowMs };
+}
+
+/** The start is a dead letter. refused-start.ts says when its key shows that. */
+export function takeRefusedStart(turn: Turn, error: unknown): void {
+  const { head, nowMs, phase } = turn.run;
+  noteRefusal(head, error, nowMs);
+  if (!showsRefusal(head)) return;
+  turn.hasReplaced = true;
+  if (phase === 'empty') expireEarlyEvents(turn);
+  else turn.timers.forget = { afterMs: turn.workflow.keepMs };
+}
+
+export function reportIgnored({ type }: CloudEvent, warn: Warn): void {
+  warn(`late ${type}`, `event ${JSON.stringify(type)} is ignored: the run has ended`);
+}
+
+/** @returns false for an event that the run has to keep for a wait */
+async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Promise<boolean> {
+  if (skipRepeat(turn, event)) return true;
+  const { run, workflow, warn } = turn;
+  const input = inputOf(call, workflow, run.phase);
+  switch (input.type) {
+    case 'start':
+      await recordStart(turn, event, call);
+      return true;
+    case 'command': {
+      const hasActed = obey(turn, input.command);
+      turn.replies.push({ to: call.replyLater(), reply: hasActed });
+      return true;
+    }
+    case 'cancelOn': {
+      const hasActed = obey(turn, input.command);
+      if (!hasActed) reportIgnored(event, warn);
+      return true;
+    }
+    case 'parentCommand':
+      obeyParent(turn, input.command, event, call.replyLater());
+      return true;
+    case 'resultRequest':
+      await askForResult(turn, call.replyLater() ?? '', input.run, call.entries);
+      return true;
+    case 'event':
+      if (run.row.event === 'keep' || keepsEventForNext(run)) return false;
+      reportIgnored(event, warn);
+      return true;
+  }
+}
+
+async function continueAfter(turn: Turn, { type }: CloudEvent): Promise<void> {
+  const { head } = turn.run;
+  const hasRejectedCallers = head.stuck?.hasLetter && head.stuck.rejectsCallers;
+  if (hasEnded(head) || hasRejectedCallers) {
+    if (type === turn.workflow.startOn) turn.answer();
+    return;
+  }
+  if (head.status === 'running') await proceed(turn);
+}

@@ -1,0 +1,87 @@
+/** The state of a workflow's key: the run's status, and what else is small. Only transitions.ts changes it. */
+
+import type { Askers } from '../../runs/callers.ts';
+import type { KeptOutcomes } from '../../runs/outcomes.ts';
+import type { Refusal } from '../../runs/refused-start.ts';
+import type { ErrorRecord, WorkflowRun } from '../../runs/run-state.ts';
+
+type ShownFields = Pick<
+  WorkflowRun,
+  'workflow' | 'id' | 'startedAtMs' | 'endedAtMs' | 'undoing' | 'error' | 'stack' | 'version' | 'dueAtMs'
+>;
+
+export interface RunHead extends Refusal, Readonly<ShownFields> {
+  /** The requests that wait for the result. */
+  readonly callers: readonly string[];
+  /** A held run is `running`, and has `held`. */
+  readonly status: Exclude<WorkflowRun['status'], 'held'>;
+  /** Why it is held: derived at each commit, from `stuck` and its steps. */
+  readonly held?: { readonly error: string; readonly stack?: string | undefined; readonly step?: string } | undefined;
+  /** How often it was retried. */
+  readonly retries?: number;
+  /** See fit.ts. */
+  readonly consumed?: { readonly upTo: number; readonly putOffAfter?: number | undefined } | undefined;
+  /** A hold has reported a swallowed event. Waits that had ended by this `order` don't hold the run again. */
+  readonly reportedUpTo?: number;
+  /** What has failed the run. `step` is set for a `StepError`. */
+  readonly failure?: (ErrorRecord & { readonly step?: string | undefined }) | undefined;
+  /** Tells the runs of its key apart. Absent for the first. */
+  readonly number?: number;
+  /** Steps and events up to this number belong to a run that it has replaced. Each commit removes some. */
+  readonly replacedUpTo?: number;
+  /** See result-requests.ts. */
+  readonly asked?: { readonly waiting: Askers } | undefined;
+  readonly kept?: KeptOutcomes | undefined;
+  /** Changes with each commit. A cached run is used only if its token matches. */
+  readonly token: string;
+  /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
+  readonly cause?: string;
+  /** The last number that a step or an event was given. */
+  readonly order: number;
+  /** The size of the run's results and early events. */
+  readonly bytes: number;
+  readonly stepCount?: number | undefined;
+  readonly earlyCount?: number | undefined;
+  /** `run` has returned, so nothing will be undone. */
+  readonly hasReturned?: true;
+  /** A cancel waits for running steps, whose results still reach `run`. */
+  readonly isCancelling?: true;
+  /** A cancel has asked for no further undos. */
+  readonly skipsUndo?: true | undefined;
+  /** For a child: the one of its `callers` that is its parent's latest request. */
+  readonly owner?: string | undefined;
+  /** For a child: it has told its parent that a pause keeps it from ending. */
+  readonly isPaused?: true | undefined;
+  /** `run` itself has thrown a NonRetryableError, so the failure needs no attention. */
+  readonly isExpected?: true;
+  /** An item of `map` has thrown at a new point, so no deploy is at fault if a replay does the same. */
+  readonly hasItemThrown?: true;
+  /** `requested`: it is retried once it is undone. `resetting`: its failed and undone steps are being reset. */
+  readonly retry?: 'requested' | 'resetting';
+  /** The whole run waits for a retry. Without a `version`, its next timer becomes a dead letter. */
+  readonly stuck?: Stuck;
+}
+
+/** Why a whole run waits for a retry. */
+export interface Stuck {
+  readonly error: string;
+  readonly stack?: string | undefined;
+  /** Whether its callers get an error once it has its dead letter. */
+  readonly rejectsCallers?: boolean;
+  readonly hasLetter?: boolean;
+  /** Set if the code does not fit the run, and a retry with this version may help. */
+  readonly retryVersion?: number | undefined;
+  /** Set if older code has stopped it: the wait until it next looks for code of its version. */
+  readonly lookAfterMs?: number;
+  /** Set if an undo with `thenEveryMs` has stopped it. */
+  readonly undo?: { readonly step: string; readonly thenEveryMs: number } | undefined;
+}
+
+export function emptyHead(workflow: string): RunHead {
+  return { workflow, status: 'not-started', callers: [], token: '', order: 0, bytes: 0 };
+}
+
+export function isHead(state: unknown): state is RunHead {
+  if (typeof state !== 'object' || state === null) return false;
+  return 'token' in state && 'workflow' in state && !('steps' in state);
+}
