@@ -827,6 +827,7 @@ export class Runtime extends CoordinatedOperations {
       seams: pipelineSeams(this.#log),
       onPublished: this.#warnOfJson,
       untilBackedUp: this.untilBackedUp,
+      restoredBackup: this.#backup?.restored,
       beforeReload: (wanted) => places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.

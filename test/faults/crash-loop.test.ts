@@ -18,7 +18,7 @@ t.after(async () => {
   directory.remove();
 });
 
-t('the event becomes a dead letter after its attempts, and its neighbors lose none', async () => {
+t('the event becomes a dead letter in the end, and its neighbors lose no attempt', async () => {
   const place = { ensemble: { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') }, propagator: 'log' };
   const writer = await start({ log: () => {}, config: { ...place, topics: { images: {} } } });
   await writer.publish(
@@ -40,10 +40,7 @@ t('the event becomes a dead letter after its attempts, and its neighbors lose no
     output += life.stdout + life.stderr;
   }
   assert.match(output, /dead letter 1: .*the process ended 2 times while this event ran alone/);
-  assert.equal(
-    new Set(output.match(/^call .*/gm)),
-    new Set(['call before 1', 'call huge 1', 'call huge 2', 'call after 1']),
-  );
+  assert.equal(new Set(output.match(/^call .*/gm)), new Set(['call before 1', 'call huge 1', 'call after 1']));
 });
 
 t.run();

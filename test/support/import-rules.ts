@@ -64,7 +64,8 @@ const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics dis
 );
 const PIPELINE_FOLDERS = Object.entries({
   base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
-  'event-path': 'source intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts executor.ts operators',
+  'event-path':
+    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts executor.ts operators',
   'key-features':
     'cancels.ts key-entries.ts count-states.ts unhandled streams tasks tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts',
   running: 'sink requests.ts lifecycle',

@@ -13,6 +13,7 @@ import { ModelSubscription } from '../../runtime/app/testing/model-topic.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
 import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
+import type { RestoredBackup } from '../../runtime/events/pipeline/event-path/crashes/backup-wait.ts';
 import type { EagerSeams } from '../../runtime/events/pipeline/key-features/tasks/eager-starts.ts';
 import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
 import { assert } from './suite.ts';
@@ -34,6 +35,7 @@ export interface PathOptions<State> {
   readonly pipeline?: Readonly<Record<string, unknown>>;
   readonly topic?: Readonly<Record<string, unknown>>;
   readonly config?: Readonly<Record<string, unknown>>;
+  readonly restoredBackup?: RestoredBackup;
 }
 
 export class PathRig<State = unknown> {
@@ -118,9 +120,19 @@ export class PathRig<State = unknown> {
       eventLog: { reader: (name) => eventLog.reader(name), topic: (...asked) => this.#watch(eventLog.topic(...asked)) },
       localTopics: eventLog.localTopics(),
       seams,
+      restoredBackup: this.options.restoredBackup,
       onPublished: (topic, events) => void (topic === 'in' && this.published.push(...events)),
     });
     await clock.advance(0);
+  }
+
+  /** Restarts the process, as a service manager does, until it survives for so long. @returns how often it has ended, at most 50 */
+  async restartUntilAlive(forMs = 5000): Promise<number> {
+    for (let ends = 0; ; ends += 1) {
+      if (!this.isDead) await this.clock.advance(forMs, () => this.isDead);
+      if (!this.isDead || ends === 50) return ends;
+      await this.restart(10);
+    }
   }
 
   /** The group gives the pipeline its partitions again, as after a rebalance. */

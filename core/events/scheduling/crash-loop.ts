@@ -6,15 +6,13 @@
  * Leftover work alone proves nothing: a deploy leaves some too.
  *
  * After two such crashes in a row, with the oldest work still unfinished, the leftover events are suspects: each runs alone, and is
- * recorded first. A process that ends then has used up one of that event's attempts.
- * A single kill or power cut can look the same, so it takes two such ends before an event is given up.
+ * recorded first. A process that ends then moves that event on through the stages of crash-stages.ts.
  */
 
 import { ringHash } from '../../kit/placement/hash-ring.ts';
+import { CRASH_STAGES } from './crash-stages.ts';
 import type { PendingEvent } from './pending-event.ts';
 
-/** One crash can have any cause. It takes this many to suspect events, and as many again to blame one. */
-const CRASHES_MIN = 2;
 const ID_MAX = 200;
 
 /** What is durable about one partition. */
@@ -41,7 +39,7 @@ export function recordStart(before: StartRecord | undefined, oldest: readonly st
   const { running: id, crashed, parked } = before ?? {};
   if (id !== undefined) {
     const count = id === crashed?.id ? crashed.count + 1 : 1;
-    return { oldest, starts: CRASHES_MIN + 1, crashed: { id, count }, parked };
+    return { oldest, starts: CRASH_STAGES.narrowed + 1, crashed: { id, count }, parked };
   }
   const isStuck = before?.oldest.some((one) => oldest.includes(one)) === true;
   return isStuck ? { ...before, oldest, starts: before.starts + 1 } : { oldest, starts: 1, parked };
@@ -53,17 +51,13 @@ export function withoutStarts(record: StartRecord | undefined): StartRecord | un
 }
 
 export function hasSuspects({ starts }: StartRecord): boolean {
-  return starts - 1 >= CRASHES_MIN;
+  return starts - 1 >= CRASH_STAGES.narrowed;
 }
 
-/** How often the event has ended the process while it ran alone. */
+/** The recorded crashes of a suspect: those that made it one, and those while it ran. */
 export function crashesOf({ crashed }: StartRecord, event: PendingEvent): number {
-  return crashed !== undefined && isIdOf(event, crashed.id) ? crashed.count : 0;
-}
-
-/** @param attempt  the number of its next attempt, crashes included */
-export function isCause(crashes: number, attempt: number, attemptsMax: number): boolean {
-  return crashes >= CRASHES_MIN && attempt > attemptsMax;
+  const own = crashed !== undefined && isIdOf(event, crashed.id) ? crashed.count : 0;
+  return CRASH_STAGES.narrowed + own;
 }
 
 /**

@@ -7,7 +7,7 @@ import type { OverdueTimers } from './timers.ts';
  * - `loading`: the pipeline is loading its state and waiting events.
  * - `commit-waits`: a write is stuck, because the ensemble or a broker is unavailable, a broker refuses it, or a disk is full.
  * - `target-away`: the handler throws `UnavailableError`.
- * - `suspects`: the process has ended repeatedly, so the events that were in flight run one at a time.
+ * - `suspects`: after a crash, leftover work runs one at a time, or waits for the backup.
  * - `no-room`: waiting events have used up `inFlightMax`, and cannot move to the index.
  * - `slots-busy`: all slots are occupied by calls that don't finish.
  * - `internal-error`: Threadkeeper has found a bug in itself, and has halted the pipeline until the process restarts.
@@ -47,8 +47,8 @@ export interface StallFacts {
   readonly blockProblem?: string | null | undefined;
   /** The failure of the last call, if it reported an unavailable target and its event is still waiting. */
   readonly outage: string | null;
-  /** Whether an event runs alone because it may have ended the process. */
-  readonly hasSuspect: boolean;
+  /** Why the crash guard holds up work; null if it does not. */
+  readonly crashHoldUp: string | null;
   /** Since a call last started or ended. */
   readonly quietMs: number;
   /** Since events last moved to the index, which makes room. */
@@ -87,8 +87,7 @@ export function stallOf(facts: StallFacts): Stall | null {
     const unread = hasRoom || facts.unmovedMs < STALL_MS ? '' : '; so many wait that it reads no more';
     return { cause: 'target-away', detail: `its target is unavailable, and events wait for it: ${outage}${unread}` };
   }
-  if (facts.hasSuspect)
-    return { cause: 'suspects', detail: 'the process has ended repeatedly, so unfinished events run one at a time' };
+  if (facts.crashHoldUp !== null) return { cause: 'suspects', detail: facts.crashHoldUp };
   if (running >= slots && (ready > 0 || !hasRoom) && quietMs >= STALL_MS) {
     const which = slots === 1 ? 'its only slot has' : `all ${slots} slots have`;
     return { cause: 'slots-busy', detail: `${which} waited for the handler for ${seconds(quietMs)}` };

@@ -1,24 +1,17 @@
 /**
- * Decides what becomes of a task after an attempt, and finds the task that ends its thread or the process (E194).
+ * Decides what becomes of a task after an attempt, and finds the task that ends its thread (E194).
  *
- * A crash costs no attempt while it is unknown what caused it. Tasks that were there again and again start in ever smaller
- * groups, which costs little after ordinary kills. Those that are left are suspects, and run without other tasks.
- * A process that ends reports nothing, so a task that an earlier process has left over records its start first.
+ * A thread's end costs no attempt while it is unknown what caused it. Tasks that were there again and again are suspects, and run
+ * without other tasks. task-crashes.ts counts the ends of whole processes.
  */
 
 import { type Failure, timeoutFailure } from '../results/failure.ts';
 import type { PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
+import { CRASH_STAGES } from './crash-stages.ts';
 import { decideAfterFailure, type EventRetryPolicy, type Retry } from './poison.ts';
 
-/** By a task's crashes: how many tasks may start together with it. */
-const GROUP_SIZES = [Infinity, Infinity, 64, 8];
-/** A task that has run for so long lets the next one start. */
-const GROUP_MS = 2000;
-const SUSPECT_CRASHES = GROUP_SIZES.length;
 /** Nothing outside ends a single thread, so that counts more. */
 const THREAD_WEIGHT = 2;
-/** A task that runs for hours meets kills by chance, so an end long after its start counts less. */
-const LATE_CRASH = { afterMs: 600_000, weight: 0.5 };
 const FAILURE_MAX = 500;
 
 export type AttemptEnd =
@@ -55,29 +48,7 @@ interface Circumstances {
 export const INTERRUPTED = { isUncertain: true, started: undefined } as const;
 
 export function isSuspect({ crashes = 0 }: Pick<TaskProgress, 'crashes'>): boolean {
-  return crashes >= SUSPECT_CRASHES;
-}
-
-/** Keeps tasks that were in several crashes from all starting at once, so that the next crash meets fewer of them. */
-export class CrashGroup {
-  /** By ref, the oldest first: the elapsed time at which a running task leaves the group. */
-  readonly #members = new Map<string, number>();
-
-  /** @returns null if the task may start now, or else the elapsed time at which to ask again */
-  join({ ref, crashes = 0 }: StoredTask, elapsedMs: number): number | null {
-    const size = GROUP_SIZES[Math.floor(crashes)] ?? Infinity;
-    if (size === Infinity) return null;
-    for (const [member, untilMs] of this.#members) {
-      if (untilMs <= elapsedMs) this.#members.delete(member);
-      else if (this.#members.size >= size) return untilMs;
-    }
-    this.#members.set(ref, elapsedMs + GROUP_MS);
-    return null;
-  }
-
-  leave({ ref }: StoredTask): void {
-    this.#members.delete(ref);
-  }
+  return crashes >= CRASH_STAGES.isolated;
 }
 
 /** Whether the task may have started before this load. */
@@ -117,7 +88,7 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   if (end.type === 'interrupted') return { progress: INTERRUPTED };
   if (end.type === 'crashed') {
     const before = task.crashes ?? 0;
-    const crashes = isSuspect(task) ? before + 1 : Math.min(SUSPECT_CRASHES, before + THREAD_WEIGHT);
+    const crashes = isSuspect(task) ? before : Math.min(CRASH_STAGES.isolated, before + THREAD_WEIGHT);
     if (!end.isCause) return { progress: { ...INTERRUPTED, crashes } };
     const verdict = afterAttempt(task, attemptFailure('crashed', end.message), circumstances);
     return { ...verdict, progress: { ...verdict.progress, crashes } };
@@ -139,35 +110,4 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   if (next.type !== 'retry') return { progress, end: { type: 'failed', error } };
   const { attempt, atMs, outage } = next;
   return { progress: { ...progress, attempt, dueMs: Math.ceil(atMs), outage: outage ?? undefined }, retry: next };
-}
-
-/**
- * Before a leftover task starts. One kill can look like a crash, so a suspect has to end two processes before it fails.
- * @param wasRebalanced  whether a process has outlived this load. It may say so only after the next one has taken over
- */
-export function afterTakeover(
-  task: StoredTask,
-  load: PartitionLoad,
-  retry: EventRetryPolicy,
-  wasRebalanced: (load: string) => boolean,
-): TaskVerdict {
-  const { started, lastCrash, attempt } = task;
-  const forgiven = lastCrash !== undefined && wasRebalanced(lastCrash.load) ? lastCrash.weight : 0;
-  const before = Math.max(0, (task.crashes ?? 0) - forgiven);
-  if (started === undefined || started.process === load.process || wasRebalanced(started.load))
-    return { progress: { ...INTERRUPTED, crashes: before, lastCrash: undefined } };
-  const wasSuspect = isSuspect({ crashes: before });
-  const weight = load.atMs - started.atMs > LATE_CRASH.afterMs && !wasSuspect ? LATE_CRASH.weight : 1;
-  const crashes = before + weight;
-  const progress = { ...INTERRUPTED, crashes, lastCrash: { load: started.load, weight } };
-  if (!wasSuspect) return { progress };
-  if (attempt < (task.retry?.attempts ?? retry.attempts)) return { progress: { ...progress, attempt: attempt + 1 } };
-  const alone = Math.floor(crashes - SUSPECT_CRASHES);
-  if (alone < 2) return { progress };
-  const error = {
-    name: 'Error',
-    message: `the process ended ${alone} times while this task ran alone`,
-    code: 'crashed',
-  };
-  return { progress: { ...progress, failure: error.message }, end: { type: 'failed', error } };
 }

@@ -89,6 +89,8 @@ export interface TaskProgress {
   readonly letter?: { readonly id: string; readonly isToRedrive?: true; readonly discards?: boolean };
   /** How often a thread or a process has ended while it ran. */
   readonly crashes?: number | undefined;
+  /** How often it has outlived its isolation, which resets `crashes`. */
+  readonly cleared?: number;
   /** Recorded before an attempt that may end the process. */
   readonly started?: { readonly process: string; readonly load: string; readonly atMs: number } | undefined;
   /** The last end of a process in `crashes`. It may yet turn out to have been a rebalance. */

@@ -46,7 +46,7 @@ const ADVICE: Readonly<Record<Stall['cause'], string>> = {
   loading: 'Wait until the state is loaded, or fix the error.',
   'commit-waits': 'Check the ensemble, the brokers and the disk.',
   'target-away': 'Bring the target back. The events wait, and lose no attempts.',
-  suspects: 'Wait. If one of them ends the process, it becomes a dead letter after its attempts.',
+  suspects: 'Wait. If an event or a task ends the process, it fails at the seventh crash.',
   'no-room': 'Raise stateMiB or inFlightMax, or release parked events.',
   'slots-busy': 'Raise concurrency, or lower timeoutMs.',
   'internal-error': 'Restart the process, and report the bug with the stack from the log.',

@@ -12,6 +12,7 @@ import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-repor
 import type { BackupCredentials, BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { hasLockFile, refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
 import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
+import type { RestoredBackup } from '../../../events/pipeline/event-path/crashes/backup-wait.ts';
 import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
@@ -50,6 +51,9 @@ export interface BackupPlan {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
+/** The crash after which this process has restored the backup. `repeated`: the process that crashed had added no moment. */
+export type CrashBefore = 'none' | 'first' | 'repeated';
+
 export interface WriterData extends BackupPlan {
   readonly port: MessagePort;
   /** Leads to the user's function, which stays on the main thread. */
@@ -70,6 +74,8 @@ export function maintainEveryMs({ leaseMs }: BackupSettings): number {
 }
 
 export class ContinuousBackup {
+  /** For the crash guard. Undefined unless this process has restored the backup after a crash. */
+  readonly restored: RestoredBackup | undefined;
   readonly #plan: BackupPlan;
   readonly #log: Log;
   readonly #startedAtMs = monotonicMs();
@@ -91,7 +97,9 @@ export class ContinuousBackup {
   #outcome: 'complete' | 'incomplete' | 'handedOver' = 'complete';
   #isVersioningChecked = false;
 
-  constructor(plan: BackupPlan, log: Log) {
+  constructor(plan: BackupPlan, log: Log, crash: CrashBefore) {
+    if (crash !== 'none')
+      this.restored = { isRepeated: crash === 'repeated', untilSafe: () => this.#untilSafeOrFailing() };
     this.#plan = plan;
     this.#log = log;
     const claim = readClaim(plan.dataDir, plan.settings.to);
@@ -115,6 +123,18 @@ export class ContinuousBackup {
   /** Resolves once the backup has everything that is stored now. Rejects with the code `NOT_BACKED_UP`. */
   untilSafe(timeoutMs = WAIT_MS): Promise<void> {
     return this.#waiting.wait(timeoutMs);
+  }
+
+  /** A large moment may take longer than a call waits, so only a failure or the stop ends this wait. */
+  async #untilSafeOrFailing(): Promise<void> {
+    while (!this.#closed.signal.aborted) {
+      try {
+        return await this.untilSafe();
+      } catch {
+        const { problem } = this.status;
+        if (problem !== null) throw new Error(problem);
+      }
+    }
   }
 
   /** For a stop: lets the calls that wait get their responses. Never rejects. */

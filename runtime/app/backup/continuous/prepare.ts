@@ -24,7 +24,7 @@ import { placesOf } from '../../data-directories.ts';
 import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
 import { firstOffsetAfter } from '../last-restore.ts';
 import { CLAIM_FILE, type Claim, isHeld, NO_HISTORY, readClaim } from './claim.ts';
-import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
+import { type BackupPlan, ContinuousBackup, type CrashBefore, maintainEveryMs } from './continuous-backup.ts';
 import {
   checkCurrent,
   type FoundHead,
@@ -64,10 +64,17 @@ export async function prepareBackup(options: PrepareOptions): Promise<Continuous
   const { dataDir } = config;
   const env = Object.fromEntries(Object.entries(options.env).filter(([name]) => name.startsWith('AWS_')));
   return await withLocation(options, async (location) => {
-    if (!hasData(dataDir)) await fill(location, options);
+    let replaced: Head | null = null;
+    if (!hasData(dataDir)) replaced = await fill(location, options);
     else if (await check(options, 'owner')) await waitForLease(location, options);
-    return new ContinuousBackup({ settings, dataDir, env }, log);
+    return new ContinuousBackup({ settings, dataDir, env }, log, crashBefore(replaced));
   });
+}
+
+/** @param replaced  the head whose lease this start has taken for a restore */
+function crashBefore(replaced: Head | null): CrashBefore {
+  if (replaced === null || isReleased(replaced)) return 'none';
+  return replaced.writer === replaced.holder ? 'first' : 'repeated';
 }
 
 /** For a guest: finds what would fail its takeover, and leaves the lease alone. @throws as `prepareBackup` */
@@ -245,7 +252,8 @@ class LeaseWaiter {
   }
 }
 
-async function fill(location: Location, options: PrepareOptions): Promise<void> {
+/** @returns the head that it has found; null if there was none, or another process has filled the directory */
+async function fill(location: Location, options: PrepareOptions): Promise<Head | null> {
   const { config, settings } = options;
   const { dataDir } = config;
   const isInterrupted = fs.existsSync(join(dataDir, CLAIM_FILE));
@@ -254,10 +262,11 @@ async function fill(location: Location, options: PrepareOptions): Promise<void> 
   const lock = lockDirectory(dataDir, { onLost: () => undefined, now: wallMs });
   try {
     // Before the lock, another process could fill it.
-    if (hasData(dataDir)) return;
+    if (hasData(dataDir)) return null;
     fs.rmSync(join(dataDir, PARTIAL_FOLDER), { recursive: true, force: true });
     for (const place of placesOf(config)) checkDataDirectory(place);
     const waiter = new LeaseWaiter(location, options);
+    let replaced: Head | null = null;
     await waiter.persist(`${dataDir} is empty`, async () => {
       const found = await readHead(location);
       // A claim may have outlived its data.
@@ -266,9 +275,11 @@ async function fill(location: Location, options: PrepareOptions): Promise<void> 
       await location.checkConditions();
       const lease = new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs });
       if (!(await lease.take(found))) return false;
+      replaced ??= found?.head ?? null;
       await restore({ location, isFinal: found !== null && isReleased(found.head) }, lease, options);
       return true;
     });
+    return replaced;
   } finally {
     lock.release();
   }

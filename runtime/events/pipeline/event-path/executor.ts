@@ -50,9 +50,9 @@ import {
   type Commits,
   type DroppedCommit,
 } from './commit/commit.ts';
+import type { EventSuspects } from './crashes/event-suspects.ts';
 import { letterOf } from './dead-letters/dead-letters.ts';
 import type { Duplicates } from './duplicates.ts';
-import type { CrashGuard } from './intake/crash-guard.ts';
 import type { TimelineWriter } from './timeline-writer.ts';
 
 const NOTHING = Object.freeze({});
@@ -100,7 +100,7 @@ interface ExecutorOptions {
   /** Runs the steps that read `keys` or `duplicates`. */
   readonly store: Pick<StateMirror, 'attempt' | 'whenReady'>;
   /** Null if nothing survives a crash. */
-  readonly guard: CrashGuard | null;
+  readonly guard: EventSuspects | null;
   /** Absent after operators, whose pipeline has its own. */
   readonly gate?: StartGate;
   /** Null after operators, whose pipeline has dropped the duplicates. */
@@ -205,7 +205,8 @@ export class Executor implements RunSource, CommitListener {
       const ended = next.kind.taskOf ? this.#ended : null;
       if (gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.out, this.#now.elapsedMs) === false)
         return null;
-      const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
+      const verdict = guard?.check(next) ?? 'start';
+      if (verdict === 'skip') continue;
       if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
       this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
     }

@@ -33,7 +33,8 @@ import { instantOf, type Seams } from '../../../shared/seams.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 import type { Topic } from '../../base/topics/topic.ts';
-import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
+import type { CrashGuard } from '../crashes/crash-guard.ts';
+import { EventSuspects, type SuspectsPlace } from '../crashes/event-suspects.ts';
 import { EndMarks } from './end-marks.ts';
 import { finishPartition, type LeavingEvents, type LeavingTasks } from './handover.ts';
 import type { HomeWriterOptions } from './home-writer.ts';
@@ -57,7 +58,7 @@ interface IntakeOptions {
   readonly topic: Topic;
   readonly subscription: CompleteSubscription;
   readonly store: PipelineStore;
-  readonly crashes: CrashGuardPlace;
+  readonly crashes: SuspectsPlace;
   /** Calls the listener when a process may have redriven dead letters. Null if no other process runs the pipeline. */
   readonly onRedrives: ((listener: () => void) => () => void) | null;
   /** For moving keys between processes. Null if no other process runs the pipeline. */
@@ -114,8 +115,9 @@ export class Intake {
   readonly store: PipelineStore;
   readonly feed: StoreFeed;
   readonly topic: Topic;
+  readonly crashGuard: CrashGuard;
   /** Null if no event outlives the process. */
-  readonly guard: CrashGuard | null;
+  readonly guard: EventSuspects | null;
   /** Increases whenever partitions have been loaded. */
   loads = 0;
   /** Why the pipeline has halted; null unless an invariant was broken. */
@@ -157,7 +159,8 @@ export class Intake {
     this.store = store;
     this.topic = topic;
     const common = { subscription, seams, signal, onChange };
-    this.guard = store.kind === 'memory' ? null : new CrashGuard({ ...common, ...options.crashes, scheduler });
+    this.crashGuard = options.crashes.crashGuard;
+    this.guard = store.kind === 'memory' ? null : new EventSuspects({ ...common, ...options.crashes, scheduler });
     const isArriving = (partition: number): boolean => this.#arriving.some((one) => one.partition === partition);
     const stillOwns = (partition: number) => this.stillOwns([partition]);
     this.#marks = new EndMarks({ ...common, timers: scheduler.timers, isArriving, stillOwns });

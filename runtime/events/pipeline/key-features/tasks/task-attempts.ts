@@ -26,10 +26,7 @@ import {
   afterAbort,
   afterAttempt,
   afterBlock,
-  afterTakeover,
-  CrashGroup,
   INTERRUPTED,
-  isLeftover,
   isSuspect,
   type TaskVerdict,
 } from '../../../../../core/events/scheduling/task-retry.ts';
@@ -46,7 +43,7 @@ import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
-import type { LongBlocks } from '../../event-path/intake/crash-guard.ts';
+import type { LongBlocks } from '../../event-path/crashes/event-suspects.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
 import type { AwaitedCalls } from './awaited-calls.ts';
 import type { DetachedCalls } from './detached-calls.ts';
@@ -54,6 +51,7 @@ import type { EagerStarts } from './eager-starts.ts';
 import type { ResumeOrder } from './resume-order.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import { charsIn, recordsFor, type TaskIntake, type TaskRecords } from './task-records.ts';
+import { TaskSuspects } from './task-suspects.ts';
 
 /** The mean duration covers about this many recent calls. */
 const MEAN_CALLS = 16;
@@ -76,8 +74,6 @@ interface Attempt {
   /** Whether it had to wait for disk space. If so, a timeout uses no attempt. */
   hasWaitedForDisk: boolean;
   abortedBy: AbortCause | null;
-  /** Lets the suspects of other pipelines run. */
-  readonly release: (() => void) | undefined;
 }
 
 interface TaskAttemptsOptions {
@@ -109,13 +105,9 @@ export class TaskAttempts {
   readonly counts = { retried: 0, failed: 0 };
   /** Null until a call has ended. */
   times: { readonly calls: number; readonly callsMs: number; readonly callMs: number } | null = null;
-  /** Whether a suspect runs, or waits to run alone. */
-  hasSuspect = false;
-  /** Whether the next task waits for room in its `CrashGroup`. */
-  isStaggered = false;
+  readonly suspects: TaskSuspects;
   /** Why the gate holds the next task; null if it does not. */
   gateProblem: string | null = null;
-  readonly #group = new CrashGroup();
   readonly #options: TaskAttemptsOptions;
   readonly #causes: CauseLog;
   readonly #retries: RetryLog;
@@ -137,6 +129,10 @@ export class TaskAttempts {
     this.#options = options;
     this.#causes = new CauseLog(options.seams.log);
     this.#retries = new RetryLog(options.seams.log);
+    this.suspects = new TaskSuspects({
+      ...options,
+      update: (task, progress) => new Promise((resolve) => this.#update(task, progress, resolve)),
+    });
     options.sent.onEnd = (callId, end) => this.#end(this.#byCall.get(callId), end);
     options.signal.addEventListener('abort', () => {
       for (const release of this.#claims) release();
@@ -188,12 +184,10 @@ export class TaskAttempts {
   /** Starts as many tasks as may run. */
   start(now: Instant): void {
     const { queue, records, outcomes, eager } = this.#options;
-    const [oldest] = this.#byRef.values();
-    this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
-    this.isStaggered = false;
+    this.suspects.reason = null;
     this.gateProblem = null;
     const { isBehind } = outcomes;
-    while (!this.hasSuspect && !this.isStaggered && !outcomes.isFull && !isBehind) {
+    while (this.suspects.reason === null && !outcomes.isFull && !isBehind) {
       const next = queue.peek(now.elapsedMs);
       const held = eager.next(next);
       const verdict = held === null ? 'begin' : this.#verdictOn(held, now.elapsedMs);
@@ -210,7 +204,7 @@ export class TaskAttempts {
   #verdictOn(task: StoredTask, elapsedMs: number): 'begin' | 'wait' | 'store' {
     const { queue, eager, intake, bars } = this.#options;
     const heldBy = queue.holdOf(task, elapsedMs);
-    if (heldBy === 'limits' || intake.guard?.isActive) return 'store';
+    if (heldBy === 'limits' || intake.guard?.isActive || this.suspects.needsRecord(task)) return 'store';
     if (heldBy === 'slots' || eager.wouldOvertake(task) || intake.guard?.admitsEagerTask() === false) return 'wait';
     return eager.isAlone(task) && !this.isBusy(task.ref) && !bars.has(task.key) ? 'begin' : 'store';
   }
@@ -247,31 +241,18 @@ export class TaskAttempts {
     );
   }
 
-  #begin(stored: StoredTask, { wallMs, elapsedMs }: Instant): void {
-    const { intake, queue, records, retry, step, eager } = this.#options;
-    const load = intake.loadOf(stored.home);
-    const isLeft = isLeftover(stored, load);
-    const verdict: TaskVerdict = isLeft
-      ? afterTakeover(stored, load, retry, (one) => records.wasRebalanced(stored.home, one))
-      : { progress: {} };
-    if (verdict.end !== undefined) return this.conclude(stored, verdict);
-    const started =
-      isLeft || stored.crashes ? { process: load.process, load: load.id, atMs: Math.floor(wallMs) } : undefined;
-    const task = started === stored.started ? stored : { ...stored, ...verdict.progress, started };
-    this.hasSuspect = isSuspect(task);
-    if (this.hasSuspect && this.size > 0) return;
-    const laterMs = this.#group.join(task, elapsedMs);
-    if (laterMs !== null) {
-      this.isStaggered = true;
-      queue.nextMs = Math.min(queue.nextMs, laterMs);
-      return;
-    }
-    if (this.hasSuspect)
+  #begin(stored: StoredTask, now: Instant): void {
+    const { intake, queue, step, eager } = this.#options;
+    const { wallMs, elapsedMs } = now;
+    const admission = this.suspects.admit(stored, this.size, now);
+    if (admission.type === 'wait') return;
+    if (admission.type === 'fail') return this.conclude(stored, admission.verdict);
+    const { task } = admission;
+    if (isSuspect(task))
       this.#causes.warn(`${describe(task)} runs alone`, {
         ...step,
         message: 'its thread or the process has ended repeatedly',
       });
-    const solo = this.hasSuspect && isLeft ? intake.guard?.reserveSoloRun() : undefined;
     eager.onBegun(task, elapsedMs);
     const attempt = {
       callId: ++this.#lastCallId,
@@ -283,24 +264,15 @@ export class TaskAttempts {
       isDetached: false,
       hasWaitedForDisk: false,
       abortedBy: null,
-      release: solo?.release,
     };
     this.#byCall.set(attempt.callId, attempt);
     this.#byRef.set(task.ref, attempt);
     queue.onStarted(task, elapsedMs);
     intake.store.touch(task.key);
     this.#options.gate.onTaskStarted(task, elapsedMs);
-    if (started === undefined) return void this.#unsent.add(attempt);
-    const record = (): void => this.#recordStart(attempt, { ...verdict.progress, started });
-    if (solo === undefined) record();
-    else void solo.ready.then(record).then(this.#options.onChange);
-  }
-
-  #recordStart(attempt: Attempt, progress: Partial<TaskProgress>): void {
-    if (!this.#byCall.has(attempt.callId)) return;
-    this.#update(attempt.task, progress, (isApplied) => {
-      if (!this.#byCall.has(attempt.callId)) return;
-      if (isApplied) this.#unsent.add(attempt);
+    if (admission.type === 'run') return void this.#unsent.add(attempt);
+    this.suspects.record(admission, (mayRun) => {
+      if (mayRun) this.#unsent.add(attempt);
       else this.#abort(attempt, 'revoked', '');
     });
   }
@@ -445,7 +417,7 @@ export class TaskAttempts {
     this.#byCall.delete(attempt.callId);
     this.#byRef.delete(task.ref);
     this.#unsent.delete(attempt);
-    if (task.crashes) this.#group.leave(task);
+    this.suspects.onEnded(task);
     queue.onEnded(task);
     if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
     this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
@@ -455,7 +427,6 @@ export class TaskAttempts {
     else if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
     else if (abortedBy !== null) onFree(task);
     else this.#concludeAttempt(task, end);
-    if (attempt.release !== undefined) this.#releaseSoloRun(task, attempt.release);
   }
 
   /**
@@ -496,13 +467,6 @@ export class TaskAttempts {
       callsMs: callsMs + ms,
       callMs: callMs + (ms - callMs) / Math.min(calls + 1, MEAN_CALLS),
     };
-  }
-
-  /** Only after its end is committed: another suspect may end the process at once. */
-  #releaseSoloRun(task: StoredTask, release: () => void): void {
-    const { outcomes, records, seams } = this.#options;
-    outcomes.commitHeld(seams.clock.elapsedMs(), false);
-    records.write(task, { count: 0, isRetried: false, add: () => {} }, release);
   }
 
   /** A request has no attempts, and ends here too. */

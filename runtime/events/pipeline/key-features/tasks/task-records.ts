@@ -56,6 +56,7 @@ export type TaskIntake = StoreView &
     | 'scheduler'
     | 'topic'
     | 'guard'
+    | 'crashGuard'
     | 'partitionOf'
     | 'stillOwns'
     | 'loadOf'

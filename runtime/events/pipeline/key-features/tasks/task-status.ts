@@ -57,8 +57,7 @@ export function taskStatusOf(
 function reasonToWait({ attempts, outcomes, queue, order, isPaused: arePaused }: Tasks, isPaused: boolean): string {
   if (isPaused) return 'the pipeline is paused';
   if (arePaused) return 'its tasks are paused';
-  if (attempts.hasSuspect) return 'a thread or the process has ended repeatedly, so tasks run one at a time';
-  if (attempts.isStaggered) return 'a thread or the process has ended repeatedly, so tasks start a few at a time';
+  if (attempts.suspects.reason !== null) return attempts.suspects.reason;
   if (order.problem !== null) return order.problem;
   if (attempts.gateProblem !== null) return attempts.gateProblem;
   if (attempts.diskProblem !== null) return attempts.diskProblem;

@@ -35,7 +35,7 @@ import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../../base/handler/task-writes.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { CommitPart, Commits, HeldCommits } from '../../event-path/commit/commit.ts';
-import type { LongBlocks } from '../../event-path/intake/crash-guard.ts';
+import type { LongBlocks } from '../../event-path/crashes/event-suspects.ts';
 import type { LeavingTasks } from '../../event-path/intake/handover.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
@@ -51,8 +51,6 @@ import { type TaskIntake, TaskRecords } from './task-records.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
-/** Events that may have ended the process run first. The next of them comes within this time. */
-const SUSPECTS_MS = 1000;
 
 interface TasksOptions {
   readonly pipeline: string;
@@ -102,9 +100,8 @@ export class Tasks implements LeavingTasks {
   /** Tasks that are no longer busy, and may have been passed over meanwhile. */
   readonly #freed = new Set<string>();
   #erasing: KeyMatcher | null = null;
-  /** Elapsed times: when it has more to do, and until when it leaves the process to suspect events. */
+  /** The elapsed time at which it has more to do. */
   #nextMs = Infinity;
-  #suspectsMs = 0;
 
   constructor(options: TasksOptions) {
     const { intake, sent, commits, seams, signal } = options;
@@ -217,13 +214,11 @@ export class Tasks implements LeavingTasks {
 
   /** Call it after the executor has started its events. */
   step(now: Instant, { mayStart }: { readonly mayStart: boolean }): void {
-    const { guard, store } = this.#options.intake;
+    const { store } = this.#options.intake;
     const { elapsedMs } = now;
     this.queue.nextMs = Infinity;
-    if (guard?.hasSoloRun) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
-    if (elapsedMs < this.#suspectsMs) this.#nextMs = Math.min(this.#nextMs, this.#suspectsMs);
     const isHeld = this.isStopped || this.isPaused || this.#options.bars.isScanning;
-    if (mayStart && !isHeld && elapsedMs >= this.#suspectsMs) {
+    if (mayStart && !isHeld) {
       store.mirror.attempt(() => this.attempts.start(now));
       this.eager.storeOverdue(elapsedMs);
     } else this.eager.storeAll();
@@ -342,7 +337,7 @@ export class Tasks implements LeavingTasks {
     const { wallMs, elapsedMs } = now;
     const { intake } = this.#options;
     const { wake, outcome } = this.#cursors;
-    if (this.#loads !== intake.loads) this.#reset(elapsedMs);
+    if (this.#loads !== intake.loads) this.#reset();
     this.#backoffs.follow(now);
     if (this.#options.bars.changed.size > 0) this.#followBars();
     const callsMs = intake.store.isShared ? this.#followCalls(now, mayEnd) : Infinity;
@@ -397,7 +392,7 @@ export class Tasks implements LeavingTasks {
     return Math.min(this.#detached.nextMs, mayEnd ? this.#awaited.nextMs : Infinity);
   }
 
-  #reset(elapsedMs: number): void {
+  #reset(): void {
     const { intake } = this.#options;
     const homes = Object.keys(intake.store.mirror.counts.partitions).map(Number).filter(this.#isOwn);
     this.queue.reset(homes.filter(this.#mayStartIn));
@@ -405,7 +400,6 @@ export class Tasks implements LeavingTasks {
     this.#backoffs.followDowntime(homes);
     if (intake.store.isShared) this.#awaited.reset();
     for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
-    if (intake.guard?.isActive) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
     this.#loads = intake.loads;
   }
 

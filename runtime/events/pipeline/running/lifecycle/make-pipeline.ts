@@ -41,9 +41,9 @@ import { OwnTopic } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import type { Replies } from '../../event-path/commit/committer.ts';
+import type { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
 import { DeadLetters, type LettersTopic } from '../../event-path/dead-letters/dead-letters.ts';
 import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
-import type { CrashGuardPlace } from '../../event-path/intake/crash-guard.ts';
 import { Intake } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
 import { makeOperatorRunner } from '../../event-path/operators/operator-runner.ts';
@@ -103,8 +103,7 @@ export interface PipelineServices {
   readonly pauses: Pauses;
   readonly limiters: Limiters;
   readonly timeline: TimelineClock;
-  /** Lets one suspect of a crash run at a time. */
-  readonly soloRuns: CrashGuardPlace['soloRuns'];
+  readonly crashGuard: CrashGuard;
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
   readonly run: string;
   /** Null: no other process runs these pipelines. */
@@ -179,7 +178,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
   const { name, storedName: pipeline } = checked.config;
   if (!isReader(checked.config)) return null;
   const services = logsFor(name, shared);
-  const { znodes, seams, watch, sharing, soloRuns } = services;
+  const { znodes, seams, watch, sharing, crashGuard } = services;
   const subscription = topic.propagator.subscribe(pipeline);
   const onRedrives = (listener: () => void): (() => void) => {
     if (watch === null) return () => {};
@@ -195,7 +194,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
     crashes: {
       znodes,
       path: `/threadkeeper/pipelines/${pipeline}/starts`,
-      soloRuns,
+      crashGuard,
       blocks: sharing && services.blocks,
     },
     onRedrives: sharing === null ? null : onRedrives,

@@ -10,7 +10,6 @@ import type { BrokerGroups, EventLogAccess } from '../../../../../core/hooks/ste
 import type { TreeAccess, WatchZnode } from '../../../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
-import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { instantOf, type Seams, systemClock } from '../../../shared/seams.ts';
 import type { Znodes } from '../../../shared/znodes.ts';
@@ -21,6 +20,8 @@ import { MemoryWatch } from '../../base/memory/memory-watch.ts';
 import type { PluginLoader } from '../../base/plugins/plugin-loader.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { Topics } from '../../base/topics/topics.ts';
+import type { RestoredBackup } from '../../event-path/crashes/backup-wait.ts';
+import { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
 import { Limiters } from '../../event-path/limiters.ts';
 import type { DiscardsByPipeline } from '../../event-path/operators/discards.ts';
 import { Requests, type RunningEvents } from '../requests.ts';
@@ -44,6 +45,7 @@ export interface RunningOptions {
   /** Where the stores of keys are. Default: in memory. */
   readonly storeDirectory?: string | null;
   readonly untilBackedUp?: PipelineServices['untilBackedUp'];
+  readonly restoredBackup?: RestoredBackup | undefined;
   /** The configuration's name in error messages. Default `configuration`. */
   readonly origin?: string;
   readonly znodes: Znodes;
@@ -150,7 +152,7 @@ export class RunningPipelines {
       limiters,
       memory: new MemoryWatch(options.storeDirectory ?? null, this.closing.signal),
       blocks: seams.clock === systemClock ? new BlockWatch(seams.log, this.closing.signal) : null,
-      soloRuns: new SerialQueue(),
+      crashGuard: new CrashGuard(seams, options.restoredBackup),
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.leases },
       draining: this.draining.signal,

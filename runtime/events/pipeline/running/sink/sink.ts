@@ -476,7 +476,7 @@ export class Sink implements IntakeReader {
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
       commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
       outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
-      hasSuspect: intake.guard?.hasSoloRun === true,
+      crashHoldUp: intake.guard?.holdUp ?? this.tasks?.attempts.suspects.holdUp ?? null,
       quietMs: nowMs - this.#executor.activeMs,
       unmovedMs: nowMs - index.movedMs,
       slots,

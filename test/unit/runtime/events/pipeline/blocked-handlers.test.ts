@@ -1,11 +1,11 @@
 /** An event that blocks each process until it loses the partition must come under suspicion, like one that ends it (E358). */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
-import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { MapZnodes } from '../../../../../runtime/app/testing/map-znodes.ts';
-import { CrashGuard } from '../../../../../runtime/events/pipeline/event-path/intake/crash-guard.ts';
+import { VirtualClock } from '../../../../../runtime/app/testing/virtual-clock.ts';
+import { CrashGuard } from '../../../../../runtime/events/pipeline/event-path/crashes/crash-guard.ts';
+import { EventSuspects } from '../../../../../runtime/events/pipeline/event-path/crashes/event-suspects.ts';
 import { SYSTEM_SEAMS } from '../../../../../runtime/events/shared/seams.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { unchecked } from '../../../../support/unchecked.ts';
@@ -20,17 +20,17 @@ const DELIVERY = { topic: 'in', partition: 0, offset: 7, key: 'ada', event: { ty
  */
 async function playTurns(blockedMs: number | null): Promise<string | null> {
   const closing = new AbortController();
+  const clock = new VirtualClock();
   const common = {
     znodes: new MapZnodes(),
     path: '/starts',
     blocks: { longBlockMs: () => blockedMs },
     subscription: unchecked<never>({}),
     scheduler: new Scheduler(),
-    seams: { ...SYSTEM_SEAMS, log: { info() {}, warn() {} } },
+    seams: { ...SYSTEM_SEAMS, clock, log: { info() {}, warn() {} } },
     signal: closing.signal,
   };
-  let onRecorded = (): void => {};
-  const guardOf = () => new CrashGuard({ ...common, soloRuns: new SerialQueue(), onChange: () => onRecorded() });
+  const guardOf = () => new EventSuspects({ ...common, crashGuard: new CrashGuard(common.seams), onChange() {} });
   const found = { offsets: undefined, oldestIn: () => ['offset 7'] };
   try {
     for (
@@ -39,12 +39,12 @@ async function playTurns(blockedMs: number | null): Promise<string | null> {
       [turn, owner, before] = [turn + 1, before, owner]
     ) {
       owner.watch(0, (await owner.recordStart([0], found, { inFlightMax: 10, timeoutMs: 1000 })).get(0));
-      const verdict = owner.check(new PendingEvent(0, unchecked(DELIVERY)), { attempts: 2 });
+      const verdict = owner.check(new PendingEvent(0, unchecked(DELIVERY)));
       if (typeof verdict !== 'string') return verdict.message;
-      if (verdict === 'wait') await new Promise<void>((resolve) => (onRecorded = resolve));
+      if (verdict === 'wait') await clock.advance(2000);
       before.step();
       await before.dropPartition(0);
-      await nextTurn();
+      await clock.advance(0);
     }
     return null;
   } finally {

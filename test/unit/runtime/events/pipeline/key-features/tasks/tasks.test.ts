@@ -375,7 +375,7 @@ t('a task that ends the process fails, and its neighbors do not', async () => {
     await rig.restart();
     await clock.advance(10_000, () => rig.isDead);
   }
-  assert.equal([await stateOf('a'), ends], [['before: done', 'killer: crashed?', 'after: done'], 8]);
+  assert.equal([await stateOf('a'), ends], [['before: done', 'killer: crashed?', 'after: done'], 7]);
 });
 
 t('after four kills in a row, a hundred long tasks all run again within half a minute', async () => {
@@ -415,7 +415,7 @@ t('a task that ends the process does not fail the task of another pipeline', asy
     if (rig.isDead) await rig.restart();
   }
   assert.equal(await stateOf('a'), ['job: done']);
-  assert.match(rig.pipelines.deadLetters('q')[0]?.cause.message ?? '', /has no onTask: the process ended 5 times/);
+  assert.match(rig.pipelines.deadLetters('q')[0]?.cause.message ?? '', /has no onTask: the process ended 2 times/);
 });
 
 t('onFailure gets the outcome, an export has it, and a discard removes it', async () => {

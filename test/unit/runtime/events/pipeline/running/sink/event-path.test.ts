@@ -204,14 +204,14 @@ async function withKiller(isTimer: boolean, settings: Record<string, unknown>) {
 }
 
 for (const isTimer of [false, true]) {
-  t(`${isTimer ? 'a timer' : 'an event'} that ends the process is a dead letter after its attempts`, async () => {
+  t(`${isTimer ? 'a timer' : 'an event'} that ends the process is a dead letter after seven crashes`, async () => {
     const { rig, calls } = await withKiller(isTimer, { concurrency: 5 });
     await rig.publish(['before', 'huge:k', 'after']);
-    for (let starts = 0; rig.isDead && starts < 10; starts += 1) await rig.restart(10);
+    await rig.restartUntilAlive();
     await rig.publish(['next:k']);
     assert.equal(
       calls.filter((call) => call.startsWith('huge')),
-      ['huge 1', 'huge 1', 'huge 1', 'huge 1', 'huge 2', 'huge 3'],
+      Array(7).fill('huge 1'),
     );
     assert.ok(
       ['before 1', 'after 1', 'next 1'].every((call) => calls.includes(call)),
@@ -220,7 +220,7 @@ for (const isTimer of [false, true]) {
     const letters = rig.pipelines
       .deadLetters()
       .map(({ attempts, cause }) => [attempts, cause.message.split(': ').at(-1)]);
-    assert.equal(letters, [[3, 'the process ended 3 times while this event ran alone']]);
+    assert.equal(letters, [[1, 'the process ended 2 times while this event ran alone']]);
     assert.ok(linesWith(rig, /They now run one at a time/) > 0);
   });
 }
@@ -252,7 +252,7 @@ t('kills cost a slow event no last attempt, and orderly stops make no suspects',
 t('a parked event that ends the process stays parked through restarts and reloads, until it is released', async () => {
   const { rig, calls } = await withKiller(false, { onPoison: 'park' });
   await rig.publish(['huge:k']);
-  for (let starts = 0; rig.isDead && starts < 10; starts += 1) await rig.restart(10);
+  await rig.restartUntilAlive();
   calls.length = 0;
   await rig.during(rig.pipelines.stop());
   await rig.restart();

@@ -1,11 +1,9 @@
 /**
- * Keeps the records that find an event which ends the process (core/events/scheduling/crash-loop.ts), and lets its suspects run alone.
+ * The events of one pipeline before the crash guard (crash-guard.ts). It keeps the records that find an event which ends the process
+ * (core/events/scheduling/crash-loop.ts), and lets its suspects run alone.
  *
  * The records of all partitions are in one znode. A start without leftover work neither reads nor writes it. A clean stop
  * clears them, and so does a minute or two timeouts without a suspect, so only ends that follow each other count.
- *
- * Recording every attempt would cost a sync each. The price is that an event crashes two processes before its attempts count
- * (E87).
  *
  * A process that loses a partition because its thread was blocked leaves the records as they are, so that counts as a crash too (E358).
  *
@@ -19,24 +17,29 @@ import {
   crashesOf,
   hasSuspects,
   idOf,
-  isCause,
   isIdOf,
   recordStart,
   type StartRecord,
   withoutStarts,
 } from '../../../../../core/events/scheduling/crash-loop.ts';
+import { CRASH_STAGES, CRASHES_ALONE } from '../../../../../core/events/scheduling/crash-stages.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
 import type { PartitionOffsets } from '../../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
+import { untilAborted } from '../../../../kit/race-abort.ts';
 import { type Seams, systemTimer } from '../../../shared/seams.ts';
 import { updateJson, type Znodes } from '../../../shared/znodes.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
+import { WAITS_FOR_BACKUP } from './backup-wait.ts';
+import type { CrashGuard } from './crash-guard.ts';
 
 /** A partition that takes longer to report its offsets is not watched in this run. */
 const OFFSETS_MS = 1000;
-/** A suspect waits this long for those of other pipelines. Not forever, because their handler may wait for its reply. */
-const SOLO_WAIT_MS = 5000;
+/** The next suspect comes up within this time, if there is one. */
+const NEXT_SUSPECT_MS = 1000;
+/** The longest delay that a timer takes. */
+const TURN_MS_MAX = 2 ** 31 - 1;
 const SURVIVED_MIN_MS = 60_000;
 
 /** See `BlockWatch`. */
@@ -44,16 +47,15 @@ export interface LongBlocks {
   longBlockMs(withinMs: number): number | null;
 }
 
-export interface CrashGuardPlace {
+export interface SuspectsPlace {
   /** Null unless other processes may take the partitions of one that is blocked. */
   readonly blocks: LongBlocks | null;
   readonly znodes: Znodes;
   readonly path: string;
-  /** Shared by the pipelines of a process, so that one suspect runs at a time. */
-  readonly soloRuns: SerialQueue;
+  readonly crashGuard: CrashGuard;
 }
 
-interface CrashGuardOptions extends CrashGuardPlace {
+interface EventSuspectsOptions extends SuspectsPlace {
   readonly subscription: CompleteSubscription;
   readonly scheduler: Scheduler;
   readonly seams: Seams;
@@ -80,16 +82,25 @@ interface SoloRun {
   readonly event: PendingEvent;
   /** As in the partition's record before the run. */
   readonly crashed: Crashes | undefined;
+  /** Whether it needs a turn from the crash guard. Otherwise it is alone only in its pipeline. */
+  readonly isIsolated: boolean;
   status: 'recording' | 'recorded' | 'started';
-  readonly release: () => void;
+  /** Aborted once its call is over. */
+  readonly ended: AbortController;
+  /** Aborted once its result is committed too. */
+  readonly settled: AbortController;
 }
+
+type Verdict = 'start' | 'wait' | 'skip' | Failure;
 
 type Records = Record<number, StartRecord | undefined> & { isEager?: true };
 
-export class CrashGuard {
-  readonly #options: CrashGuardOptions;
+export class EventSuspects {
+  readonly #options: EventSuspectsOptions;
+  /** The partitions that had work left over. */
+  readonly #leftovers = new Map<number, Leftovers>();
   /** The partitions whose leftover events run alone. */
-  readonly #suspects = new Map<number, Leftovers>();
+  readonly #suspects = new Set<number>();
   /** By partition: the event that ends the process, until it is finished or released. `event` is null until it has come up. */
   readonly #causes = new Map<number, { readonly crashes: Crashes; event: PendingEvent | null; isRecorded: boolean }>();
   /** The partitions for which this process has recorded its start. */
@@ -98,8 +109,14 @@ export class CrashGuard {
   readonly #uncertain = new Map<number, Leftovers>();
   /** Whether the znode has `isEager`. */
   #eager: 'no' | 'recording' | 'recorded' = 'no';
-  /** Events whose crashes have been added to their attempts. */
-  readonly #charged = new WeakSet<PendingEvent>();
+  /** While the backup lacks the record of this start: a function for each key that waits, which releases it. */
+  #awaitingBackup: (() => void)[] | null = null;
+  /** Whether a leftover event has started since no event was running. */
+  #mayRunLeftovers = false;
+  /** Whether the crash guard has held up the next event. */
+  #isHeld = false;
+  #busyUntilMs = 0;
+  #timeoutMs = 0;
   /** How many more suspects there can be: no more events than this were in flight. */
   #left = 0;
   #solo: SoloRun | null = null;
@@ -110,18 +127,33 @@ export class CrashGuard {
   #stopTimer = (): void => {};
   #isStopping = false;
 
-  constructor(options: CrashGuardOptions) {
+  constructor(options: EventSuspectsOptions) {
     this.#options = options;
+    const runsLeftovers = (): boolean => this.#mayRunLeftovers || this.#solo?.isIsolated === false;
+    options.crashGuard.join({ runsLeftovers, onChange: options.onChange }, options.signal);
     options.signal.addEventListener('abort', () => this.#end(), { once: true });
   }
 
-  /** Whether events have to pass `check`. */
+  /** Whether any event is under suspicion. */
   get isActive(): boolean {
     return this.#suspects.size + this.#causes.size > 0 || this.#solo !== null;
   }
 
+  /** Why events wait; null if none does. */
+  get holdUp(): string | null {
+    if (this.#awaitingBackup?.length) return WAITS_FOR_BACKUP;
+    if (this.#hasSoloRun) return 'the process has ended repeatedly, so unfinished events run one at a time';
+    const isHeld = this.#isHeld && this.#options.crashGuard.holds('leftover');
+    return isHeld ? 'the process has ended repeatedly, so its events wait while other work runs alone' : null;
+  }
+
+  /** The elapsed time until which a suspect may run or come up. */
+  get busyUntilMs(): number {
+    return this.#busyUntilMs;
+  }
+
   /** Whether a suspect runs, or waits to run alone. */
-  get hasSoloRun(): boolean {
+  get #hasSoloRun(): boolean {
     return this.#solo !== null || this.#waiting?.status === 'queued';
   }
 
@@ -179,20 +211,39 @@ export class CrashGuard {
         'the process has ended repeatedly before it finished the same events. They now run one at a time, to find out whether one of them is the cause',
       );
     }
+    this.#timeoutMs = timeoutMs;
+    void this.#awaitBackup();
     if (!signal.aborted) this.#forgetAfter(Math.max(SURVIVED_MIN_MS, 2 * timeoutMs));
     return leftovers;
+  }
+
+  async #awaitBackup(): Promise<void> {
+    const { crashGuard, signal, onChange } = this.#options;
+    if (!crashGuard.backup?.isWary) return;
+    const releases: (() => void)[] = [];
+    this.#awaitingBackup = releases;
+    await crashGuard.backup.untilSafe();
+    if (signal.aborted) return;
+    if (this.#awaitingBackup === releases) this.#awaitingBackup = null;
+    for (const release of releases) release();
+    onChange();
   }
 
   watch(partition: number, leftovers: Leftovers | undefined): void {
     if (leftovers === undefined) return;
     const { parked } = leftovers.record;
-    if (hasSuspects(leftovers.record)) this.#suspects.set(partition, leftovers);
+    this.#leftovers.set(partition, leftovers);
+    if (hasSuspects(leftovers.record)) {
+      this.#suspects.add(partition);
+      this.#expectSuspect();
+    }
     if (parked !== undefined) this.#causes.set(partition, { crashes: parked, event: null, isRecorded: true });
   }
 
   /** Never rejects. */
   dropPartition(partition: number): Promise<void> {
     this.#causes.delete(partition);
+    this.#leftovers.delete(partition);
     if (this.#wasBlocked) {
       this.#recorded.delete(partition);
       this.#suspects.delete(partition);
@@ -204,8 +255,11 @@ export class CrashGuard {
     return this.#options.blocks?.longBlockMs(Infinity) != null;
   }
 
-  /** Whether the next event may start now. After `wait`, `onChange` follows. A failure means that the event is the cause. */
-  check(event: PendingEvent, { attempts }: { readonly attempts: number }): 'start' | 'wait' | Failure {
+  /**
+   * Whether the next event may start now. `wait` holds up all events, and `skip` only those of its key: `onChange` follows both.
+   * A failure means that the event is the cause.
+   */
+  check(event: PendingEvent): Verdict {
     const solo = this.#solo;
     if (solo?.event === event && solo.status !== 'recording') return 'start';
     if (solo !== null && (solo.status === 'recording' || solo.event.isInProgress)) return 'wait';
@@ -215,20 +269,34 @@ export class CrashGuard {
       cause.event = event;
       return this.#failureOf(cause.crashes);
     }
-    const suspects = this.#suspects.get(event.partition);
-    if (suspects === undefined || !isLeftover(event, suspects)) return 'start';
+    const leftovers = this.#leftovers.get(event.partition);
+    const isLeft = leftovers !== undefined && isLeftover(event, leftovers);
+    this.#isHeld = this.#options.crashGuard.holds(isLeft ? 'leftover' : 'new');
+    if (this.#isHeld) return 'wait';
+    return isLeft ? this.#checkLeftover(event, leftovers.record) : 'start';
+  }
+
+  #checkLeftover(event: PendingEvent, record: StartRecord): Verdict {
+    const { crashGuard, scheduler } = this.#options;
+    crashGuard.backup?.onLeftover(event.delivery.key, record.starts - 1);
+    if (this.#suspects.has(event.partition)) return this.#checkSuspect(event, record);
+    if (this.#awaitingBackup !== null) {
+      this.#awaitingBackup.push(scheduler.hold(event));
+      return 'skip';
+    }
+    this.#mayRunLeftovers = true;
+    return 'start';
+  }
+
+  #checkSuspect(event: PendingEvent, record: StartRecord): Verdict {
     event.isAlone = true;
     this.#waiting = this.#options.scheduler.out > 0 ? event : null;
     if (this.#waiting !== null) return 'wait';
-    const count = crashesOf(suspects.record, event);
-    if (!this.#charged.has(event)) event.attempt += count;
-    this.#charged.add(event);
-    if (!isCause(count, event.attempt, attempts)) {
-      void this.#beginSoloRun(event, suspects);
+    if (crashesOf(record, event) < CRASH_STAGES.givenUp) {
+      this.#beginSoloRun(event, record);
       return 'wait';
     }
-    const crashes = { id: idOf(event), count };
-    event.attempt -= 1;
+    const crashes = { id: idOf(event), count: CRASHES_ALONE };
     this.#suspects.clear();
     this.#causes.set(event.partition, { crashes, event, isRecorded: false });
     return this.#failureOf(crashes);
@@ -236,9 +304,12 @@ export class CrashGuard {
 
   /** The sink calls this after every change, so that the records follow what becomes of a suspect. */
   step(): void {
+    if (this.#options.scheduler.out === 0) this.#mayRunLeftovers = false;
     if (!this.isActive) return;
+    if (this.#hasSoloRun) this.#expectSuspect();
     const solo = this.#solo;
     if (solo !== null && solo.status !== 'recording') {
+      if (solo.event.status === 'committing') solo.ended.abort();
       if (solo.event.isInProgress) solo.status = 'started';
       else if (solo.status === 'started' || solo.event.status !== 'queued') this.#endSoloRun();
     }
@@ -258,6 +329,7 @@ export class CrashGuard {
   /** The process is stopping in order. Never rejects. */
   async onCleanStop(): Promise<void> {
     this.#isStopping = true;
+    this.#endSoloRun();
     await this.#forget([...this.#recorded]);
     if (await this.#mayForgetEager()) await this.#update((records) => delete records.isEager);
     await this.#writes.settled();
@@ -281,23 +353,43 @@ export class CrashGuard {
     this.#causes.delete(partition);
   }
 
-  /** `ready` resolves once the suspects of other pipelines have run, or have had their time. */
-  reserveSoloRun(): { readonly ready: Promise<void>; readonly release: () => void } {
-    const { ready, release } = this.#options.soloRuns.reserve();
-    return { ready: within(SOLO_WAIT_MS, ready, this.#options.seams), release };
+  #expectSuspect(): void {
+    this.#busyUntilMs = this.#options.seams.clock.elapsedMs() + NEXT_SUSPECT_MS;
   }
 
-  async #beginSoloRun(event: PendingEvent, { record }: Leftovers): Promise<void> {
-    const { onChange } = this.#options;
-    const { ready, release } = this.reserveSoloRun();
-    const solo: SoloRun = { event, crashed: record.crashed, status: 'recording', release };
-    const running = idOf(event);
+  #beginSoloRun(event: PendingEvent, record: StartRecord): void {
+    const solo: SoloRun = {
+      event,
+      crashed: record.crashed,
+      isIsolated: crashesOf(record, event) >= CRASH_STAGES.isolated,
+      status: 'recording',
+      ended: new AbortController(),
+      settled: new AbortController(),
+    };
+    const start = (): Promise<void> => this.#recordSoloRun(solo, record);
     this.#solo = solo;
-    await ready;
-    await this.#update((records) => (records[event.partition] = { ...record, ...records[event.partition], running }));
+    if (!solo.isIsolated) return void start();
+    // No call lasts longer than two timeouts.
+    const turnMs = Math.min(Math.max(SURVIVED_MIN_MS, 2 * this.#timeoutMs), TURN_MS_MAX);
+    this.#options.crashGuard.isolate({ turnMs, ended: solo.ended.signal, start, finish: () => this.#finishTurn(solo) });
+  }
+
+  async #recordSoloRun(solo: SoloRun, record: StartRecord): Promise<void> {
+    const { crashGuard, onChange } = this.#options;
+    const { partition } = solo.event;
+    const running = idOf(solo.event);
+    await this.#update((records) => (records[partition] = { ...record, ...records[partition], running }));
+    await crashGuard.backup?.untilSafe();
     this.#left -= 1;
     solo.status = 'recorded';
     onChange();
+  }
+
+  async #finishTurn({ ended, settled }: SoloRun): Promise<void> {
+    // The event has not had its call, because of a pause, for example. It gets another turn when it comes up again.
+    if (!ended.signal.aborted) this.#endSoloRun();
+    await untilAborted(settled.signal);
+    await this.#writes.settled();
   }
 
   #endSoloRun(): void {
@@ -306,13 +398,14 @@ export class CrashGuard {
     this.#solo = null;
     if (this.#left <= 0) this.#suspects.clear();
     const { partition } = solo.event;
-    const cleared = this.#update((records) => {
+    void this.#update((records) => {
       const record = records[partition];
       // If another process has taken over and counted this run as a crash, `running` is its own.
       const isOurs = record?.crashed?.id === solo.crashed?.id && record?.crashed?.count === solo.crashed?.count;
       if (record !== undefined && isOurs) records[partition] = { ...record, running: undefined };
     });
-    void cleared.then(solo.release);
+    solo.ended.abort();
+    solo.settled.abort();
   }
 
   /** Forgets the starts once no suspect has run for so long. */
@@ -321,7 +414,8 @@ export class CrashGuard {
     const left = this.#left;
     this.#stopTimer();
     this.#stopTimer = startTimer(ms, () => {
-      if (this.#solo !== null || this.#left !== left || this.#wasBlocked) this.#forgetAfter(ms);
+      const isWaiting = this.#solo !== null || this.#awaitingBackup !== null || this.#options.crashGuard.hasTurns;
+      if (isWaiting || this.#left !== left || this.#wasBlocked) this.#forgetAfter(ms);
       else void this.#forget([...this.#recorded]);
     });
   }
@@ -330,6 +424,7 @@ export class CrashGuard {
     if (partitions.length === 0) return;
     for (const partition of partitions) {
       this.#recorded.delete(partition);
+      this.#leftovers.delete(partition);
       this.#suspects.delete(partition);
     }
     await this.#update((records) => {
@@ -370,13 +465,17 @@ export class CrashGuard {
 
   #end(): void {
     this.#stopTimer();
-    this.#solo?.release();
+    this.#solo?.ended.abort();
+    this.#solo?.settled.abort();
   }
 }
 
 function isLeftover({ kind, stored, delivery }: PendingEvent, { atMs, end }: Leftovers): boolean {
+  if (delivery.offset >= end) return false;
+  // The time of an outcome is when its task ended.
+  if (kind.taskOf !== null) return Date.parse(delivery.event.time ?? '') <= atMs;
   const dueMs = kind.timerOf?.(delivery.event)?.atMs ?? stored?.dueMs;
-  return delivery.offset < end && (dueMs ?? 0) <= atMs;
+  return (dueMs ?? 0) <= atMs;
 }
 
 /** The id of a partition's oldest event, if any is left in its topic. */
