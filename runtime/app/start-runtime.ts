@@ -23,7 +23,9 @@ import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from './
 import { followProblems } from './config/pipelines.ts';
 import { openControlSocket } from './control-socket.ts';
 import { startEnsemble } from './ensemble.ts';
-import type { Connect, RunningPorts, Runtime, StartContext } from './runtime.ts';
+import type { Connect } from './parts/ensemble-part.ts';
+import type { RunningPorts, StartContext } from './parts/part.ts';
+import type { Runtime } from './runtime.ts';
 
 /** The options of `start`. */
 export interface StartOptions {
@@ -177,18 +179,19 @@ async function openHere({
     const isWhole = toMake.length === 0 && kafkaPort === null && registryPort === null;
     const addresses = { clientPorts, secureClientPorts, connectString, page: page.address };
     await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole });
-    const [{ Runtime }, observe, { ObservableClient }, { connectByBus }] = await Promise.all([
+    const [{ Runtime }, { RuntimeParts }, { ObservableClient }, { connectByBus }] = await Promise.all([
       import('./runtime.ts'),
-      import('./observe-runtime.ts'),
+      import('./parts/runtime-parts.ts'),
       import('../client/observable-client.ts'),
       import('../client/bus-client.ts'),
     ]);
     const connect: Connect = (clientOptions) => {
       return connectByBus({ ensemble, make: ObservableClient, options: clientOptions });
     };
-    const { inMemory } = loaded.config.ensemble;
     const trusted = trustedClientsOf(loaded.config.ensemble);
-    const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory, log, page, trusted, backup });
+    const runtime = new Runtime(
+      new RuntimeParts({ ensemble, connect, log, page, trusted, backup, onClaim: start.onClaim }),
+    );
     return page.serve({ runtime, begun: runtime.begin(loaded, start) });
   } catch (error) {
     await page.close();
@@ -209,9 +212,9 @@ async function openBackup({ loaded, start, log }: RuntimeOpenOptions): Promise<C
 /** With an external ensemble. Returns immediately; the runtime starts its work once the ensemble can be reached. */
 async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promise<OpenedRuntime> {
   const startedAtMs = monotonicMs();
-  const [{ Runtime }, observe, { connectEnsemble }] = await Promise.all([
+  const [{ Runtime }, { RuntimeParts }, { connectEnsemble }] = await Promise.all([
     import('./runtime.ts'),
-    import('./observe-runtime.ts'),
+    import('./parts/runtime-parts.ts'),
     import('./connected-ensemble.ts'),
   ]);
   const ensemble = await connectEnsemble(loaded.config.ensemble, log);
@@ -219,7 +222,7 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
   const page = await startRequests({ connect: connectString }, loaded.config.ensemble, log);
   const connect: Connect = (clientOptions) => ensemble.connect(clientOptions);
   const trusted = trustedClientsOf(loaded.config.ensemble);
-  const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory: false, log, page, trusted });
+  const runtime = new Runtime(new RuntimeParts({ ensemble, connect, log, page, trusted, onClaim: start.onClaim }));
   const whenReached = async (signal: AbortSignal): Promise<void> => {
     const { reportsCommits } = await ensemble.reached(signal);
     const { config, origins } = loaded;

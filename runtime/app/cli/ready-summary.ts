@@ -2,7 +2,7 @@
 
 import { httpAddressOf } from '../../../core/events/plan/config-warnings.ts';
 import type { Config, PipelineConfig, StepConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
-import type { RunningPorts } from '../runtime.ts';
+import type { RunningPorts } from '../parts/part.ts';
 import type { ReadyReport } from '../start-runtime.ts';
 import { printable } from './printing.ts';
 

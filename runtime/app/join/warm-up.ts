@@ -145,7 +145,7 @@ export async function loadOwnerCode(): Promise<void> {
     import('./guest-api.ts'),
     import('../runtime.ts'),
     import('../local-topics.ts'),
-    import('../observe-runtime.ts'),
+    import('../parts/runtime-parts.ts'),
     import('../catalog/pipeline-catalog.ts'),
     import('../live-config/live-config.ts'),
     import('../move/topic-places.ts'),
