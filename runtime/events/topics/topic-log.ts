@@ -351,6 +351,10 @@ export class TopicLog implements Propagator {
   }
 
   #route(events: readonly CloudEvent[]): readonly Share[] {
+    const first = events[0];
+    // Each start of a job is such a call, and grouping would cost more than the rest of it here.
+    if (first !== undefined && events.length === 1)
+      return [{ partition: this.partition(this.#partitionOf(first)), events: [first], bytes: eventBytes(first) }];
     const shares = new Map<number, { partition: Partition; events: CloudEvent[]; bytes: number }>();
     for (const event of events) {
       const index = this.#partitionOf(event);

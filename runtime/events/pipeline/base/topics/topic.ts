@@ -164,6 +164,7 @@ export class Topic {
 
   /** Rejects with the signal's reason when aborted; slices accepted before that stay published. */
   publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+    if (events.length === 1) return this.#publishSlice(events, signal);
     return publishInSlices(events, this.batchMax, (slice) => this.#publishSlice(slice, signal));
   }
 
