@@ -98,7 +98,7 @@ export class Runtime extends CoordinatedOperations {
   readonly #keepsBacklog: boolean;
   readonly #calls = new LocalCalls(this.warn);
   readonly #coordinator = new LazyCoordinator(() => ({
-    perform: (name, params) => this.perform(name, params),
+    perform: (name, params, onStored) => this.perform(name, params, undefined, onStored),
     observe: (name, params) => this.observe(name, params),
     isHost: () => true,
     openRecipes: async () => (await this.coordination()).openRecipes(),
@@ -461,9 +461,10 @@ export class Runtime extends CoordinatedOperations {
     name: Name,
     params: ParamsOf<Name>,
     signal?: AbortSignal,
+    onStored?: () => void,
   ): Promise<ResultOf<Name>> {
     this.#deleted?.throwIfAborted();
-    const run = () => this.#calls.perform(name, params, this, signal);
+    const run = () => this.#calls.perform(name, params, this, signal, onStored);
     return await (OPERATIONS[name].followsPublishes === true ? this.publishes.after(run) : run());
   }
 

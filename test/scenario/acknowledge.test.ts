@@ -147,6 +147,12 @@ for (const role of ['owner', 'guest', 'remote'] as const) {
       // These are more than a client has connections for short calls.
       await untilStored(...Array.from({ length: 70 }, (_, state) => caller.setState('count', `k${state}`, { state })));
       await untilStored(caller.cancel('count', { key: 'bob' }));
+      await untilStored(
+        caller.set(limit, 5),
+        caller.set(limit, (now) => now + 1),
+        caller.set(limit, (now) => 2 * now),
+      );
+      assert.is(await caller.get(limit), 12);
       await caller.catchUp('count');
       assert.equal([(await mails.get('second'))?.status, await caller.stateOf('count', 'ada')], ['cancelled', 3]);
       assert.is(responses, 0);

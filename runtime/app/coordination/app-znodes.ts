@@ -18,7 +18,11 @@ import type { SentZnode } from './znode-host.ts';
 const CONFLICTS_MAX = 1000;
 
 export interface ZnodeCalls {
-  perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>>;
+  perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    onStored?: () => void,
+  ): Promise<ResultOf<Name>>;
   observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
   /** Whether the operations run in this process now, and so write to its log. */
   isHost(): boolean;
@@ -68,43 +72,60 @@ export class AppZnodes {
 
   set(znode: string | ZnodeDefinition, given: unknown): Promise<unknown> {
     const path = pathOf(znode);
-    if (typeof given === 'function') return this.#writes.run(path, () => this.#update(znode, (now) => given(now)));
+    if (typeof given === 'function')
+      return this.#inOrder(path, (onStored) => this.#update(znode, (now) => given(now), onStored));
     // Encode the value at once, because the caller may change the object while the write waits.
     const encoding = encode(znode, given);
     encoding.catch(() => {});
-    return this.#writes.run(path, async () => {
+    return this.#inOrder(path, async (onStored) => {
       const { text, value } = await encoding;
-      await this.#write(znode, { path, text });
+      await this.#write(znode, { path, text }, onStored);
       return value;
     });
   }
 
-  async #update(znode: string | ZnodeDefinition, change: (current: unknown) => unknown): Promise<unknown> {
+  /** The path's next write begins once this one is stored or has failed. It does not wait for the backup. */
+  #inOrder(path: string, write: (onStored: () => void) => Promise<unknown>): Promise<unknown> {
+    return new Promise((resolve) => {
+      const untilStored = () => new Promise<void>((onStored) => resolve(write(onStored).finally(onStored)));
+      void this.#writes.run(path, untilStored);
+    });
+  }
+
+  async #update(
+    znode: string | ZnodeDefinition,
+    change: (current: unknown) => unknown,
+    onStored: () => void,
+  ): Promise<unknown> {
     const path = pathOf(znode);
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts += 1) {
       const state = await this.#read(path);
       const { text, value } = await encode(znode, await change(await currentOf(znode, state)));
-      if (await this.#write(znode, { path, text, version: state.stat?.version ?? -1 })) return value;
+      if (await this.#write(znode, { path, text, version: state.stat?.version ?? -1 }, onStored)) return value;
     }
     throw new Error(`znode ${path} was not set: other writers were faster ${CONFLICTS_MAX} times in a row`);
   }
 
-  async #write(znode: string | ZnodeDefinition, write: ParamsOf<'setZnode'>): Promise<boolean> {
+  async #write(znode: string | ZnodeDefinition, write: ParamsOf<'setZnode'>, onStored: () => void): Promise<boolean> {
     try {
-      if (typeof znode !== 'string') return await this.#calls.perform('setTypedZnode', write);
+      if (typeof znode !== 'string') return await this.#calls.perform('setTypedZnode', write, onStored);
     } catch (error) {
       // During a deploy, the owner may know only `setZnode`.
       if (!isOfOlderOwner(error)) throw error;
     }
-    return await this.#perform('setZnode', write);
+    return await this.#perform('setZnode', write, onStored);
   }
 
   async #read(path: string): Promise<ServedState> {
     return stateOf(path, await this.#perform('getZnode', { path }));
   }
 
-  #perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
-    return afterOlderOwner(() => this.#calls.perform(name, params), this.#calls.seams);
+  #perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    onStored?: () => void,
+  ): Promise<ResultOf<Name>> {
+    return afterOlderOwner(() => this.#calls.perform(name, params, onStored), this.#calls.seams);
   }
 
   #served(path: string): Observable<ServedState> {

@@ -122,9 +122,10 @@ export class JoinedRuntime extends RemoteRuntime {
     name: Name,
     params: ParamsOf<Name>,
     signal?: AbortSignal,
+    onStored?: () => void,
   ): Promise<ResultOf<Name>> {
     if (POLLS.has(name)) this.polledMs = monotonicMs();
-    return this.#byEitherName(params, (named) => super.perform(name, named, signal));
+    return this.#byEitherName(params, (named) => super.perform(name, named, signal, onStored));
   }
 
   /** @internal */

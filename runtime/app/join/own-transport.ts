@@ -53,23 +53,24 @@ export class OwnTransport implements Transport {
     name: Name,
     given: ParamsOf<Name>,
     signal?: AbortSignal,
+    onStored?: () => void,
   ): Promise<ResultOf<Name>> {
     const { params: shape, run, access, inStop, returnsCopy } = OPERATIONS[name];
     const copy = copyOf(given);
     await this.#nextTurn();
-    if (!this.#runsPipelines) return await this.#http.perform(name, copy, signal);
+    if (!this.#runsPipelines) return await this.#http.perform(name, copy, signal, onStored);
     signal?.throwIfAborted();
     // The operation's own fields have read them.
     const params = readParams(shape, copy) as ParamsOf<Name>;
     try {
-      const running = inEmptyContext(() => run(params, this.#runtime, signal ?? this.#closed.signal));
+      const running = inEmptyContext(() => run(params, this.#runtime, signal ?? this.#closed.signal, onStored));
       const result = await this.#track(Promise.resolve(running), signal);
       return returnsCopy === true || result === undefined ? result : JSON.parse(JSON.stringify(result));
     } catch (error) {
       signal?.throwIfAborted();
       const isInterrupted = inStop === 'repeats' && (this.#runtime.refusesCalls || isLeftOpen(error));
       const isLostRead = access === 'read' && isCutOff(error);
-      if (isInterrupted || isLostRead) return await this.#http.perform(name, copy, signal, REPEATED);
+      if (isInterrupted || isLostRead) return await this.#http.perform(name, copy, signal, onStored, REPEATED);
       throw copyOfError(error);
     }
   }

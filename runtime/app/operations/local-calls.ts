@@ -32,10 +32,11 @@ export class LocalCalls {
     params: ParamsOf<Name>,
     host: OperationHost,
     signal?: AbortSignal,
+    onStored?: () => void,
   ): Promise<ResultOf<Name>> {
     const issue = issueIn(params, OPERATIONS[name].params);
     try {
-      const result = await OPERATIONS[name].run(params, host, signal);
+      const result = await OPERATIONS[name].run(params, host, signal, onStored);
       this.#report(name, issue);
       return result;
     } catch (error) {

@@ -83,15 +83,17 @@ export function returningCopy<Input, Result>(operation: Operation<Input, Result>
   return { ...operation, returnsCopy: true };
 }
 
-/** With `backup.acknowledge`, it responds once the backup has its change, unless it `storesNothing`. */
+interface ChangeRules<Input, Result> extends Omit<Operation<Input, Result>, 'params' | 'access'> {
+  /** Whether a call with this result has stored something. Default: each has. */
+  readonly hasStored?: (result: unknown) => boolean;
+}
+
+/** With `backup.acknowledge`, it responds once the backup has what it has stored. */
 export function change<Shape extends Fields, Result>(
   params: Shape,
-  {
-    storesNothing,
-    ...rules
-  }: Omit<Operation<Params<Shape>, Result>, 'params' | 'access'> & { readonly storesNothing?: true },
+  rules: ChangeRules<Params<Shape>, Result>,
 ): Operation<Params<Shape>, Result> {
-  return { params, access: 'change', ...rules, run: byAnyName(storesNothing ? rules.run : thenBackedUp(rules.run)) };
+  return { params, access: 'change', ...rules, run: byAnyName(thenBackedUp(rules)) };
 }
 
 export function feed<Shape extends Fields, Item>(
@@ -103,10 +105,10 @@ export function feed<Shape extends Fields, Item>(
 
 type Run<Input, Result> = (params: Input, host: OperationHost, signal?: AbortSignal, onStored?: () => void) => Result;
 
-function thenBackedUp<Input, Result>(run: Run<Input, Result | Promise<Result>>): Run<Input, Promise<Result>> {
+function thenBackedUp<Input, Result>({ run, hasStored }: ChangeRules<Input, Result>): Run<Input, Promise<Result>> {
   return async (params, host, signal, onStored) => {
     const result = await run(params, host, signal);
-    if (host.untilBackedUp === undefined) return result;
+    if (host.untilBackedUp === undefined || hasStored?.(result) === false) return result;
     onStored?.();
     await host.untilBackedUp();
     return result;

@@ -111,7 +111,7 @@ const operations = {
     {
       inStop: 'repeats',
       followsPublishes: true,
-      storesNothing: true,
+      hasStored: () => false,
       run: ({ pipeline }, host, signal) => catchUp(pipeline, host, signal),
     },
   ),
@@ -201,19 +201,21 @@ const operations = {
   /** Responds with false if the version does not match. */
   setZnode: change(znodeWrite, {
     inStop: 'runs',
+    hasStored: (isWritten) => isWritten === true,
     run: async (write, host, signal) => await (await host.znodeHost()).store.write(write, signal),
   }),
 
   /** Like `setZnode`, for a text that a schema has accepted. */
   setTypedZnode: change(znodeWrite, {
     inStop: 'runs',
+    hasStored: (isWritten) => isWritten === true,
     run: async (write, host, signal) => await (await host.znodeHost()).store.write({ ...write, isTyped: true }, signal),
   }),
 
   /** A reader's schema has refused this version. */
   reportZnode: change(
     { path, version, problem: text() },
-    { inStop: 'runs', storesNothing: true, run: async (invalid, host) => (await host.znodeHost()).report(invalid) },
+    { inStop: 'runs', hasStored: () => false, run: async (invalid, host) => (await host.znodeHost()).report(invalid) },
   ),
 };
 

@@ -14,10 +14,12 @@ import type { Stored } from './publish-queue.ts';
 import type { OperationName, ParamsOf, ResultOf } from './table.ts';
 
 export interface Transport {
+  /** @param onStored  is called if a change is stored, and only the wait for the backup is left */
   perform<Name extends OperationName>(
     name: Name,
     params: ParamsOf<Name>,
     signal?: AbortSignal,
+    onStored?: () => void,
   ): Promise<ResultOf<Name>>;
 
   /** Resolves with the handler's reply. */

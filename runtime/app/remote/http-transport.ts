@@ -26,12 +26,13 @@ export class HttpTransport implements Transport {
     name: Name,
     params: ParamsOf<Name>,
     signal?: AbortSignal,
+    onStored?: () => void,
     { isRepeated = false } = {},
   ): Promise<ResultOf<Name>> {
     const { inStop, isLong } = OPERATIONS[name];
     const body = JSON.stringify(params);
     const repeat = inStop === 'repeats' ? () => body : undefined;
-    const options = { repeat, isRepeated, signal, isLong };
+    const options = { repeat, isRepeated, signal, isLong, onStored };
     return valueIn(await this.link.call<Outcome<ResultOf<Name>>>(routeOf(name), body, options));
   }
 

@@ -116,7 +116,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   readonly consumers = new OpenConsumers();
   /** @internal */
   readonly coordination = new LazyCoordinator(() => ({
-    perform: (name, params) => this.perform(name, params),
+    perform: (name, params, onStored) => this.perform(name, params, undefined, onStored),
     observe: (name, params) => this.observe(name, params),
     isHost: () => this.#link.direct?.isOpen === true,
     openRecipes: async () => (await import('../coordination/link-recipes.ts')).linkRecipes(this.#link, this.seams),
@@ -308,10 +308,11 @@ export class RemoteRuntime extends CoordinatedOperations {
     name: Name,
     params: ParamsOf<Name>,
     signal?: AbortSignal,
+    onStored?: () => void,
   ): Promise<ResultOf<Name>> {
-    if (OPERATIONS[name].followsPublishes !== true) return this.transport.perform(name, params, signal);
+    if (OPERATIONS[name].followsPublishes !== true) return this.transport.perform(name, params, signal, onStored);
     const stored = this.#publishes.after(() => Promise.allSettled(this.#publishing));
-    return stored.then(() => this.transport.perform(name, params, signal));
+    return stored.then(() => this.transport.perform(name, params, signal, onStored));
   }
 
   /** @internal */
