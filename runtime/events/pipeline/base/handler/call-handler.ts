@@ -31,7 +31,7 @@ import {
 import { isSet, type StateChange, unlessConflict } from '../../../../../core/events/state/set-state.ts';
 import { lineageOf, withPriority, withTrace } from '../../../../../core/events/tasks/lineage.ts';
 import type { EndedTask } from '../../../../../core/events/tasks/task-record.ts';
-import type { KeyDeclarations } from '../../../../../core/hooks/key-access.ts';
+import type { KeyAccess, KeyDeclarations, TaskAccess } from '../../../../../core/hooks/key-access.ts';
 import type { Clock, Handling, TaskHandler, Timer } from '../../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../../core/hooks/typed-handler.ts';
@@ -232,7 +232,7 @@ function callWithState(
   text: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
-  const { handler, state: schema, clock, declares, callMain } = loaded;
+  const { handler, state: schema, clock, declares } = loaded;
   const { event, key } = handling;
   if (key === null) throw new RefusedError('the handler has state, so each event needs a key: set partitionkey');
   const before = parseKeyRecord(text);
@@ -244,15 +244,8 @@ function callWithState(
   if (handling.ended !== undefined && isDiscard(event)) return NO_EFFECT;
   const lineage = lineageOf(handling, declares?.tasks ? nextOrder(clock) : undefined);
   const hasOnTimer = handler.onTimer !== undefined;
-  return andThen(checkState(schema, before.state, `the stored state of key ${JSON.stringify(key)}`), (state) => {
-    const own = Object.assign(handling, { state });
-    if (declares?.entries && callMain) Object.assign(own, { entries: entriesOf(key, callMain) });
-    if (declares?.tasks && callMain)
-      Object.assign(own, {
-        stageOf: (name: string) => callMain(TASK_STAGE, { key, name }),
-        areTasksPaused: () => callMain(TASKS_PAUSED, null),
-      });
-    if (declares?.labels) Object.assign(own, { labels: { ...before.labels } });
+  return andThen(checkStoredState(schema, before.state, key), (state) => {
+    const own = withKeyAccess(handling, loaded, key, state, before);
     const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {
       const keepsState = propertiesOf(returned).state === undefined;
@@ -279,6 +272,29 @@ function callWithState(
     });
   });
 }
+
+/** Gives a call its key's state, and whatever else the handler has declared. */
+function withKeyAccess(
+  handling: Call,
+  { declares, callMain }: LoadedHandler,
+  key: string,
+  state: unknown,
+  { labels }: KeyRecord,
+): Call {
+  const own: Writable<Call & Partial<KeyAccess & TaskAccess>> & { areTasksPaused?: () => Promise<boolean> } = handling;
+  own.state = state;
+  if (declares === undefined) return own;
+  if (declares.labels) own.labels = { ...labels };
+  if (callMain === undefined) return own;
+  if (declares.entries) own.entries = entriesOf(key, callMain);
+  if (declares.tasks) {
+    own.stageOf = (name) => callMain(TASK_STAGE, { key, name });
+    own.areTasksPaused = () => callMain(TASKS_PAUSED, null);
+  }
+  return own;
+}
+
+type Writable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
 
 /** The handler is not called, and the stored state is not checked: it may be what needs the repair. */
 function setState(loaded: LoadedHandler, handling: Call, record: string | null, warn: WarnOnce): Maybe<CheckedResult> {
@@ -341,7 +357,12 @@ function withoutCallers(checked: CheckedResult, before: string | null): CheckedR
 }
 
 /** @returns the schema's output */
-export function checkState(schema: LoadedHandler['state'], state: unknown, what: string): unknown {
+export function checkStoredState(schema: LoadedHandler['state'], state: unknown, key: string): unknown {
+  if (schema === true || state === undefined) return state;
+  return checkState(schema, state, `the stored state of key ${JSON.stringify(key)}`);
+}
+
+function checkState(schema: LoadedHandler['state'], state: unknown, what: string): unknown {
   if (schema === null || schema === true || state === undefined) return state;
   return andThen(schema['~standard'].validate(state), (checked: StandardResult<unknown>) => {
     if (checked.issues === undefined) return checked.value;

@@ -86,9 +86,12 @@ export class SentTasks {
     const place = placeOf(given.task.key, given.record);
     if (place === null) return false;
     const { id, name, key, attempt, data, timeoutMs } = given.task;
-    const message = { contexts: contextsOf?.(event()), ...given, task: { id, name, key, attempt, data, timeoutMs } };
+    const { type, callId, record, resumed, hasWritten } = given;
+    const task = { id, name, key, attempt, data, timeoutMs };
+    // `#place` copies it with its ticket. A copy that adds no field keeps its shape, which is cheaper.
+    const message = { type, callId, task, record, resumed, hasWritten, contexts: contextsOf?.(event()), ticket: 0 };
     const call = { message, isSuspect: isSuspect(given.task), place: null, ticket: 0, isAborted: false };
-    this.#calls.set(given.callId, call);
+    this.#calls.set(callId, call);
     this.#place(call, place);
     return true;
   }
@@ -152,7 +155,8 @@ export class SentTasks {
   }
 
   #place(call: SentCall, place: TaskPlace): void {
-    const [calls, { key }] = [this.#callsOn(place.sent), call.message.task];
+    const calls = this.#callsOn(place.sent);
+    const { key } = call.message.task;
     calls.keys.set(key, (calls.keys.get(key) ?? 0) + 1);
     calls.lastTicket = (calls.lastTicket + 1) | 0;
     call.place = place;
@@ -162,7 +166,8 @@ export class SentTasks {
 
   #unplace(call: SentCall): void {
     if (call.place === null) return;
-    const [{ keys }, { key }] = [this.#callsOn(call.place.sent), call.message.task];
+    const { keys } = this.#callsOn(call.place.sent);
+    const { key } = call.message.task;
     const left = (keys.get(key) ?? 1) - 1;
     if (left === 0) keys.delete(key);
     else keys.set(key, left);

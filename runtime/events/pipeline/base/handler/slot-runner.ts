@@ -420,8 +420,10 @@ export class SlotRunner implements HandlerRunner {
       this.#keyThreads?.onOutcomes(worker, outcomes);
       this.#tell(outcomes);
     }
-    for (const request of requests ?? [])
-      void this.main.respond(request).then((response) => response.id !== 0 && thread?.post(response));
+    for (const request of requests ?? []) {
+      const responding = this.main.respond(request);
+      if (request.id !== 0) void responding.then((response) => thread?.post(response));
+    }
     this.#retire(worker);
   }
 

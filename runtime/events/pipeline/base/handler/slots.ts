@@ -169,7 +169,10 @@ export class Slots {
 
   #enqueue({ runs, deliveries: all, records, contexts: allContexts }: RunsMessage): void {
     for (let at = 0, from = 0; at < runs.length; at += 4) {
-      const [row, runId, count, attempt] = [runs[at] ?? 0, runs[at + 1] ?? 0, runs[at + 2] ?? 0, runs[at + 3] ?? 1];
+      const row = runs[at] ?? 0;
+      const runId = runs[at + 1] ?? 0;
+      const count = runs[at + 2] ?? 0;
+      const attempt = runs[at + 3] ?? 1;
       const deliveries = all.slice(from, from + count);
       const record = records.length === 0 ? null : (records[at / 4] ?? null);
       const contexts = allContexts?.slice(from, from + count);
@@ -338,7 +341,8 @@ export class Slots {
     this.#mustReport = false;
     const requests = this.main.takeUnsent();
     if ((this.#entries.length === 0 && requests === undefined) || this.#isClosed) return;
-    const report = { entries: this.#entries, requests, ...this.#times, warnings: this.#warnings };
+    const { calls, totalMs, waitedMs } = this.#times;
+    const report = { entries: this.#entries, requests, calls, totalMs, waitedMs, warnings: this.#warnings };
     this.#warnings = undefined;
     this.#entries = [];
     this.#times = { calls: 0, totalMs: 0, waitedMs: 0 };

@@ -15,7 +15,7 @@ import { andThen } from '../../../../../core/hooks/topic-definition.ts';
 import { TransientMap } from '../../../../../core/kit/transient-map.ts';
 import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../shared/attempt.ts';
 import type { StartTimer } from '../../../shared/seams.ts';
-import { checkState, type LoadedHandler } from './call-handler.ts';
+import { checkStoredState, type LoadedHandler } from './call-handler.ts';
 import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { MainCall, MainCaller } from './main-calls.ts';
 import { TaskActivity } from './task-activity.ts';
@@ -143,8 +143,8 @@ export class TaskCalls {
 
   #readState(call: TaskCall): unknown {
     const { record, task } = call.message;
-    const what = `the stored state of key ${JSON.stringify(task.key)}`;
-    return andThen(checkState(this.#options.loaded.state, parseKeyRecord(record).state, what), (state) => {
+    const checked = checkStoredState(this.#options.loaded.state, parseKeyRecord(record).state, task.key);
+    return andThen(checked, (state) => {
       call.state = state;
     });
   }
