@@ -1,8 +1,8 @@
 /** A workflow on one worker thread, whose only step waits and blocks as its data says. Each call adds its key to a file. */
 
 import { appendFileSync, existsSync } from 'node:fs';
-import { defineWorkflow } from '../../../plugins/workflow/index.ts';
-import { eventually } from '../eventually.ts';
+import { defineWorkflow } from '../../plugins/workflow/index.ts';
+import { eventually } from '../support/eventually.ts';
 
 export interface Order {
   readonly file: string;
