@@ -19,48 +19,97 @@ const MAP_CONCURRENCY = 10;
 /** How many held items of one `map` can give up their slot, so that later items run in their place. */
 const HELD_MAX = 1000;
 
+type Each<Item, Result> = (item: Item, index: number) => Result | PromiseLike<Result>;
+
+interface RaceBranch extends Branch {
+  readonly name: string;
+  readonly act: () => unknown;
+}
+
+interface Win {
+  readonly winner: string;
+  readonly outcome: Outcome;
+  /** Resolves once the steps of the other branches have ended. */
+  readonly closing: Promise<unknown>;
+}
+
 export async function map<Item, Result>(
   replay: Replay,
   items: Iterable<Item>,
-  each: (item: Item, index: number) => Result | PromiseLike<Result>,
+  each: Each<Item, Result>,
   options: { readonly concurrency?: number | undefined } = {},
 ): Promise<Result[]> {
   checkMap(items, each, options);
   const { concurrency = MAP_CONCURRENCY } = options;
-  const all = [...items];
-  const rest = all.entries();
-  const results: Result[] = [];
-  const errors: unknown[] = [];
-  const isInRun = scopes.getStore()?.inside === undefined;
-  const slots = Math.floor(Math.min(concurrency, all.length));
-  // With one slot, the items must keep their order, so a held item keeps its slot.
-  const freesSlots = isInRun && slots > 1 && slots < all.length;
-  const held = new Set<number>();
-  const work = async (addWorker: () => void): Promise<void> => {
-    for (const [index, item] of rest) {
-      if (errors.length > 0) return;
-      const onHeld = (): void => {
-        if (branch.isOver || held.has(index) || held.size >= HELD_MAX) return;
-        held.add(index);
-        addWorker();
-      };
-      const branch: Branch = { group: all, open: 0, taken: [], onHeld: freesSlots ? onHeld : undefined };
+  const mapping = new Mapping(replay, [...items], each, concurrency);
+  await withWorkers(mapping.slots, (addWorker) => mapping.work(addWorker));
+  if (mapping.errors.length > 0) throw mapping.errors[0];
+  return mapping.results;
+}
+
+/** One call of `map`. Each slot has a worker, which takes one item after another. */
+class Mapping<Item, Result> {
+  readonly slots: number;
+  readonly results: Result[] = [];
+  readonly errors: unknown[] = [];
+  readonly #replay: Replay;
+  readonly #each: Each<Item, Result>;
+  /** All workers share this iterator. */
+  readonly #rest: Iterable<[number, Item]>;
+  /** Inside a step, `map` only limits the concurrency. */
+  readonly #isInRun = scopes.getStore()?.inside === undefined;
+  readonly #freesSlots: boolean;
+  /** The items that have given their slot to a new worker. */
+  readonly #held = new Set<number>();
+
+  constructor(replay: Replay, items: readonly Item[], each: Each<Item, Result>, concurrency: number) {
+    this.#replay = replay;
+    this.#each = each;
+    this.#rest = items.entries();
+    this.slots = Math.floor(Math.min(concurrency, items.length));
+    // With one slot, the items must keep their order, so a held item keeps its slot.
+    this.#freesSlots = this.#isInRun && this.slots > 1 && this.slots < items.length;
+  }
+
+  async work(addWorker: () => void): Promise<void> {
+    const each = this.#each;
+    for (const [index, item] of this.#rest) {
+      if (this.errors.length > 0) return;
+      const branch = this.#branchOf(index, addWorker);
       try {
-        results[index] = await enter(replay, branch, () => each(item, index));
+        this.results[index] = await enter(this.#replay, branch, () => each(item, index));
       } catch (error) {
-        errors.push(error);
-        if (errors.length === 1 && isInRun && isBug(replay, error)) throw error;
+        this.#noteError(error);
       } finally {
-        leave(replay, branch);
-        if (isInRun && replay.run.rules.checksCode) replay.isOnTime();
+        this.#leave(branch);
       }
-      // Another worker has its slot.
-      if (held.delete(index)) return;
+      const hasGivenUpSlot = this.#held.delete(index);
+      if (hasGivenUpSlot) return;
     }
-  };
-  await withWorkers(slots, work);
-  if (errors.length > 0) throw errors[0];
-  return results;
+  }
+
+  #branchOf(index: number, addWorker: () => void): Branch {
+    const onHeld = (): void => {
+      if (branch.isOver || this.#held.has(index) || this.#held.size >= HELD_MAX) return;
+      this.#held.add(index);
+      addWorker();
+    };
+    const branch: Branch = { group: this, open: 0, taken: [], onHeld: this.#freesSlots ? onHeld : undefined };
+    return branch;
+  }
+
+  /** @throws the first error at once, if it is a bug */
+  #noteError(error: unknown): void {
+    const isFirst = this.errors.length === 0;
+    this.errors.push(error);
+    if (isFirst && this.#isInRun && isBug(this.#replay, error)) throw error;
+  }
+
+  #leave(branch: Branch): void {
+    const replay = this.#replay;
+    leave(replay, branch);
+    if (this.#isInRun && replay.run.rules.checksCode) replay.isOnTime();
+  }
 }
 
 function checkMap(
@@ -80,9 +129,13 @@ function withWorkers(count: number, work: (addWorker: () => void) => Promise<voi
   const caller = new AsyncResource('WorkflowMap');
   return new Promise((resolve, reject) => {
     let open = 0;
+    const onDone = (): void => {
+      open -= 1;
+      if (open === 0) resolve();
+    };
     const addWorker = (): void => {
       open += 1;
-      caller.runInAsyncScope(() => work(addWorker)).then(() => --open === 0 && resolve(), reject);
+      caller.runInAsyncScope(() => work(addWorker)).then(onDone, reject);
     };
     for (let added = 0; added < count; added += 1) addWorker();
     if (count === 0) resolve();
@@ -97,31 +150,33 @@ export async function race(replay: Replay, given: Readonly<Record<string, () => 
       new UsageError("race needs a function for each name: write race({ paid: () => waitFor('paid') })"),
     );
   const all = named.map(([name, act]) => ({ name, act, group: named, open: 0, taken: [] }));
-  const { winner, outcome, closing } = await new Promise<{
-    winner: string;
-    outcome: Outcome;
-    closing: Promise<unknown>;
-  }>((resolve) => {
-    for (const branch of all) {
-      const settle = (outcome: Outcome): void => {
-        if ('hasLost' in branch || !replay.isOnTime()) return;
-        for (const one of all) leave(replay, one);
-        const closing = Promise.all(all.flatMap((one) => (one === branch ? [] : lose(replay, one))));
-        resolve({ winner: branch.name, outcome, closing });
-      };
-      enter(replay, branch, async () => await branch.act()).then(
-        (value) => settle({ value }),
-        (error: unknown) => settle({ error }),
-      );
-    }
-  });
-  if (!('error' in outcome && isBug(replay, outcome.error))) await closing;
+  const { winner, outcome, closing } = await firstToSettle(replay, all);
+  const hasBug = 'error' in outcome && isBug(replay, outcome.error);
+  if (!hasBug) await closing;
   if ('error' in outcome) throw outcome.error;
   // `FullContext.race` declares the result's type.
   return { winner, value: outcome.value } as never;
 }
 
-function lose(replay: Replay, branch: Branch & { readonly name: string }): Promise<void>[] {
+function firstToSettle(replay: Replay, all: readonly RaceBranch[]): Promise<Win> {
+  return new Promise((resolve) => {
+    const settle = (branch: RaceBranch, outcome: Outcome): void => {
+      if (branch.hasLost || !replay.isOnTime()) return;
+      for (const one of all) leave(replay, one);
+      const losers = all.filter((one) => one !== branch);
+      const closing = Promise.all(losers.flatMap((one) => lose(replay, one)));
+      resolve({ winner: branch.name, outcome, closing });
+    };
+    for (const branch of all) {
+      enter(replay, branch, async () => await branch.act()).then(
+        (value) => settle(branch, { value }),
+        (error: unknown) => settle(branch, { error }),
+      );
+    }
+  });
+}
+
+function lose(replay: Replay, branch: RaceBranch): Promise<void>[] {
   const [taken, ...more] = branch.taken;
   branch.hasLost = true;
   if (taken !== undefined && !replay.isRepeating) {
