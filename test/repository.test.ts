@@ -84,7 +84,7 @@ const ASYNCHRONOUS = /(?<![\w$.])(?:async|await|Promise)\b/;
 const CLOCKS: Readonly<Record<string, string>> = {
   'runtime/kit/clock.ts': 'the one place for all others',
   'plugins/opentelemetry.ts': 'measures for a system outside, and plugins see no other clock',
-  'plugins/runs/runs-of.ts': 'a new key sorts by the time of its caller',
+  'plugins/runs/repeatable.ts': 'a new key sorts by the time of its caller',
   'plugins/runs/await-result.ts': 'runs in the caller, which has no clock of a pipeline',
   'plugins/handlers/webhook.ts': 'its receiver lives by no virtual clock, and plugins see no other',
 };

@@ -4,12 +4,13 @@ import type { TaskError } from '../../core/hooks/index.ts';
 import { DECLARED, SKIPPED } from '../runs/attempts.ts';
 import { failureOf, USAGE_CODE } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
-import type { OutcomeInput } from './inputs.ts';
+import type { OutcomeInput, TaskResult } from './inputs.ts';
 import { rowOf } from './phases.ts';
 import { type Calls, type Job, TASKS } from './record.ts';
 import type { Turn } from './turn.ts';
 
 export const CANCEL_ACTIONS = { cancel, abort, cancelFailure };
+const RETRY_ACTIONS = { retry: runAgain, retryLater, release };
 export const OUTCOME_ACTIONS = { end, queue, endCancel, endFailure, countAttempts };
 
 export function queue(turn: Turn, job: Job): void {
@@ -37,8 +38,12 @@ export function finish(turn: Turn, job: Job, phase: 'done' | 'failed' | 'cancell
 export function answer(turn: Turn, job: Job): void {
   if (job.callers === undefined) return;
   turn.answers.push({ ...job });
-  // A workflow that the job's failure holds still waits for its retry.
-  if (!(isExhausted(job) && job.start.event.workflowcall !== undefined)) job.callers = undefined;
+  if (!holdsWorkflow(job)) job.callers = undefined;
+}
+
+/** Whether a workflow has called the job, and is held by its failure. That workflow still waits for the job's retry. */
+export function holdsWorkflow(job: Job): boolean {
+  return isExhausted(job) && job.start.event.workflowcall !== undefined;
 }
 
 export function isExhausted({ phase, run }: Job): boolean {
@@ -72,9 +77,27 @@ export function retry(turn: Turn, job: Job): void {
   if (isOwned(job.start.event) && action !== 'release' && !job.run?.isExhausted) return;
   turn.hasActed = true;
   turn.voidsRetry = true;
-  if (action === 'retryLater') return void Object.assign(job, { wantsRetry: true });
-  if (action === 'retry') Object.assign(job, { run: undefined, onFailure: undefined, endedAtMs: undefined });
-  Object.assign(job, { error: undefined, wantsRetry: undefined, hasBegun: true, retries: (job.retries ?? 0) + 1 });
+  RETRY_ACTIONS[action](turn, job);
+}
+
+/** `onFailure` is still running, and the retry follows its end. */
+function retryLater(_: Turn, job: Job): void {
+  job.wantsRetry = true;
+}
+
+function runAgain(turn: Turn, job: Job): void {
+  job.run = undefined;
+  job.onFailure = undefined;
+  job.endedAtMs = undefined;
+  release(turn, job);
+}
+
+/** A held job keeps its result, so its next task only has that checked again. */
+function release(turn: Turn, job: Job): void {
+  job.error = undefined;
+  job.wantsRetry = undefined;
+  job.hasBegun = true;
+  job.retries = (job.retries ?? 0) + 1;
   queue(turn, job);
 }
 
@@ -116,17 +139,16 @@ function postpone(turn: Turn, job: Job, input: OutcomeInput, { untilMs, why, che
   job.dueAtMs = untilMs;
 }
 
-type Wait = NonNullable<NonNullable<OutcomeInput['outcome']['result']>['wait']>;
+type Wait = NonNullable<TaskResult['wait']>;
 
 /** A result that was there before the abort counts, because its work is done. */
 function endCancel(turn: Turn, job: Job, input: OutcomeInput): void {
   const { name, result } = input.outcome;
-  if (name === TASKS.onFailure) endFailure(turn, job, input);
-  else if (result?.runId !== job.start.id || result.wait !== undefined) countAttempts(turn, job, input);
-  else {
-    turn.warnings.push(['late cancel', 'its cancel is ignored: the job had already returned']);
-    succeed(turn, job, input);
-  }
+  if (name === TASKS.onFailure) return endFailure(turn, job, input);
+  const hasReturned = result?.runId === job.start.id && result.wait === undefined;
+  if (!hasReturned) return countAttempts(turn, job, input);
+  turn.warnings.push(['late cancel', 'its cancel is ignored: the job had already returned']);
+  succeed(turn, job, input);
 }
 
 function endFailure(turn: Turn, job: Job, { outcome }: OutcomeInput): void {

@@ -10,8 +10,9 @@ import { CANCEL_ACTIONS, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
 import { proceed } from './proceed.ts';
-import { type Job, type JobRecord, shownRefusal } from './record.ts';
-import { answerRepeat, begin, rememberStart, START_ACTIONS } from './starts.ts';
+import { type Job, type JobRecord, type Next, shownRefusal } from './record.ts';
+import { answerRepeat, rememberStart } from './repeats.ts';
+import { begin, START_ACTIONS } from './starts.ts';
 import { beginTurn, type Circumstances, type Rules, type Turn } from './turn.ts';
 
 export function apply(before: JobRecord | undefined, input: Input, rules: Rules, circumstances: Circumstances): Turn {
@@ -20,13 +21,26 @@ export function apply(before: JobRecord | undefined, input: Input, rules: Rules,
   if (job !== undefined && isRetried(job.phase, circumstances.labels)) retry(turn, job);
   if (input.type === 'start') onStart(turn, input);
   else if (input.type === 'refusal') onRefusal(turn, input.error);
-  else if (job === undefined) return turn;
-  else if (input.type === 'cancel') onCancel(turn, job, input);
-  else if (input.type === 'retry' && hasStatus(job, input.conditions)) retry(turn, job);
-  else if (input.type === 'outcome') onOutcome(turn, job, input);
-  else if (input.type === 'timer' && rowOf(job.phase).timer === 'queue') queue(turn, job);
+  else if (job !== undefined) applyToJob(turn, job, input);
   proceed(turn);
   return turn;
+}
+
+function applyToJob(turn: Turn, job: Job, input: Exclude<Input, { type: 'start' | 'refusal' }>): void {
+  switch (input.type) {
+    case 'cancel':
+      return onCancel(turn, job, input);
+    case 'outcome':
+      return onOutcome(turn, job, input);
+    case 'retry':
+      if (hasStatus(job, input.conditions)) retry(turn, job);
+      return;
+    case 'timer':
+      if (rowOf(job.phase).timer === 'queue') queue(turn, job);
+      return;
+    case 'look':
+      return;
+  }
 }
 
 function rowFor({ stage = 'waiting' }: Turn, { phase, hasBegun }: Job) {
@@ -51,20 +65,29 @@ function onRefusal(turn: Turn, error: string): void {
 }
 
 function onCancel(turn: Turn, job: Job, cancel: CancelInput): void {
-  const { why, conditions, withdraws, ofParent } = cancel;
-  const { record } = turn;
-  const { next } = record;
-  if (!hasStatus(job, conditions)) return;
-  if (ofParent !== undefined && !isSameChild(ofParent, job.start.event)) return;
-  if (withdraws !== undefined && withdraws !== (next ?? job).start.event.withdrawid) return;
-  if (next !== undefined && !isLater(next.start, cancel)) {
-    for (const to of next.callers ?? []) turn.replies.push({ to, error: new RequestError('cancelled', why) });
-    record.next = undefined;
-    turn.hasActed = true;
-  }
+  if (!isMeantFor(cancel, job, turn.record.next)) return;
+  cancelNext(turn, cancel);
+  if (isLater(job.start, cancel)) return;
+  if (cancel.conditions.keepRunning && turn.stage === 'running') return;
   const action = rowFor(turn, job).cancel;
-  if (action === null || isLater(job.start, cancel) || (conditions.keepRunning && turn.stage === 'running')) return;
-  CANCEL_ACTIONS[action](turn, job, why);
+  if (action === null) return;
+  CANCEL_ACTIONS[action](turn, job, cancel.why);
+  turn.hasActed = true;
+}
+
+/** A workflow cancels only the job that it has started, and not a later one of the same key. */
+function isMeantFor({ conditions, ofParent, withdraws }: CancelInput, job: Job, next: Next | undefined): boolean {
+  if (!hasStatus(job, conditions)) return false;
+  if (ofParent !== undefined && !isSameChild(ofParent, job.start.event)) return false;
+  const latest = next ?? job;
+  return withdraws === undefined || withdraws === latest.start.event.withdrawid;
+}
+
+function cancelNext(turn: Turn, cancel: CancelInput): void {
+  const { next } = turn.record;
+  if (next === undefined || isLater(next.start, cancel)) return;
+  for (const to of next.callers ?? []) turn.replies.push({ to, error: new RequestError('cancelled', cancel.why) });
+  turn.record.next = undefined;
   turn.hasActed = true;
 }
 
@@ -82,6 +105,7 @@ function hasStatus({ phase }: Job, { status }: Conditions): boolean {
 
 /** Whether `apply` needs the stage of the job's task for this input. */
 export function needsStage(record: JobRecord | undefined, { type }: Input): boolean {
+  if (type !== 'start' && type !== 'cancel') return false;
   const job = record?.job;
-  return (type === 'start' || type === 'cancel') && job?.task !== undefined && !isEnd(job.phase);
+  return job?.task !== undefined && !isEnd(job.phase);
 }

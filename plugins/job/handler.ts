@@ -13,38 +13,39 @@ import type {
   Timer,
   TypedResult,
 } from '../../core/hooks/index.ts';
-import { skipped, traceAndPriorityOf } from '../runs/attempts.ts';
+import { skipped } from '../runs/attempts.ts';
 import { withAsker } from '../runs/callers.ts';
 import { COMMANDS, commandOfTimer, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
 import type { WithGet } from '../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
-import { dropOutcomes, keepOutcome, lostOutcome, OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
+import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { isOwned } from '../runs/owner.ts';
 import { copyOfParsed } from '../runs/plain-json.ts';
 import { catchRejections } from '../runs/scope.ts';
-import { check, writeOutput } from '../runs/values.ts';
+import { check, type SchemaOutput, writeOutput } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
 import { apply, needsStage } from './apply.ts';
 import { callOnFailure, callRun, type JobDefinition } from './attempt.ts';
+import { commitOf, FORGOTTEN } from './commit.ts';
 import { commandOf, dataOf, type Input, ifOpenIn, type OutcomeInput, startOf, type TaskData } from './inputs.ts';
-import { moveLargeValues } from './large-values.ts';
+import { checkInvariants } from './invariants.ts';
 import { load, loadNow } from './load.ts';
-import { awaitEnd, noteOwner, tellParent } from './parent.ts';
+import { awaitEnd, noteOwner } from './parent.ts';
 import { IF_OPEN } from './phases.ts';
-import { forgetAtMs, type JobRecord, type Loaded, labelsOf, TASKS, timersOf } from './record.ts';
-import { answerAskers, outcomeOf, outcomeOfJob, repliesToCallers, replyOf } from './replies.ts';
-import { originalOf } from './starts.ts';
-import { storedOf } from './stored.ts';
+import { forgetAtMs, type JobRecord, type Loaded, TASKS, taskNameOf } from './record.ts';
+import { originalOf } from './repeats.ts';
+import { outcomeOf, replyOf } from './replies.ts';
 import type { Turn } from './turn.ts';
 
 /** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
 const ABORT_WAIT_MS = 5000;
 /** How many entries `#changes` keeps. An entry is needed only until its commit, so the latest ones are enough. */
 const CHANGES_MAX = 1000;
-const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null, expire: null } };
 
 type Call = Handling & KeyAccess & Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
 type Result = TypedResult | Promise<TypedResult>;
+/** Adds what only one kind of call needs, such as a command's reply. */
+type AddToTurn = (turn: Turn) => void;
 
 export class JobHandler {
   readonly #definition: JobDefinition;
@@ -87,23 +88,28 @@ export class JobHandler {
   }
 
   #onStart(event: CloudEvent, call: Call): Result {
-    const { input, ifOpen } = this.#definition;
     if (event.workflowifopen !== undefined && ifOpenIn(event) === undefined)
       throw new UsageError(`ifOpen needs one of ${IF_OPEN.join(', ')}, found ${JSON.stringify(event.workflowifopen)}`);
-    const start = (output?: ReturnType<typeof writeOutput>): Result => {
-      const reading = { pipeline: this.#context.pipeline, nowMs: this.#context.clock.now(), ifOpen };
-      const caller = call.replyLater();
-      const given = startOf(call, reading, { caller, output: output === 'same' ? undefined : output });
-      return this.#apply(call, given, isOwned(event) ? (turn) => noteOwner(turn, caller) : undefined);
-    };
-    if (input === undefined) return start();
-    const data = dataOf(event);
-    return check(input, data, 'the event that starts the run', copyOfParsed).then(async (checked) => {
-      if ('value' in checked) return await start(writeOutput(data, checked.value));
-      // A repeat changes nothing, also if a deploy has made the schema stricter since its original.
-      if (await this.#isRepeat(call)) return await start('unstorable');
-      throw checked.error;
-    });
+    return this.#definition.input === undefined ? this.#start(call, 'same') : this.#checkAndStart(call);
+  }
+
+  async #checkAndStart(call: Call): Promise<TypedResult> {
+    const data = dataOf(call.event);
+    const checked = await check(this.#definition.input, data, 'the event that starts the run', copyOfParsed);
+    if ('value' in checked) return await this.#start(call, writeOutput(data, checked.value));
+    // A repeat changes nothing, also if a deploy has made the schema stricter since its original.
+    if (await this.#isRepeat(call)) return await this.#start(call, 'unstorable');
+    throw checked.error;
+  }
+
+  /** @param output  what the `input` schema has made of the data */
+  #start(call: Call, output: SchemaOutput): Result {
+    const { pipeline, clock } = this.#context;
+    const reading = { pipeline, nowMs: clock.now(), ifOpen: this.#definition.ifOpen };
+    const caller = call.replyLater();
+    const start = startOf(call, reading, { caller, output: output === 'same' ? undefined : output });
+    if (!isOwned(call.event)) return this.#apply(call, start);
+    return this.#apply(call, start, (turn) => noteOwner(turn, caller));
   }
 
   async #isRepeat(call: Call): Promise<boolean> {
@@ -209,76 +215,45 @@ export class JobHandler {
     return await this.#apply(call, { type: 'refusal', error: messageOf(error) });
   }
 
+  /** The record as its next turn will find it, after a repair or an older retry. */
   #look(record: JobRecord | undefined, { labels }: Call): JobRecord | undefined {
-    return (
-      record && apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now(), labels }).record
-    );
+    if (record === undefined) return undefined;
+    return apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now(), labels }).record;
   }
 
-  /** The usual job needs no reads, and so no promise. @param also  adds to the turn */
-  #apply(call: Call, input: Input, also?: (turn: Turn) => void): Result {
-    const act = (loaded: Loaded, stage?: Turn['stage']): TypedResult => {
-      const { labels, isUncertain } = call;
-      const turn = apply(loaded.record, input, this.#definition, {
-        nowMs: this.#context.clock.now(),
-        stage,
-        labels,
-        isUncertain,
-      });
-      also?.(turn);
-      const ref = loaded.record?.job?.task;
-      if (ref !== undefined && input.type !== 'outcome') this.#noteChange(`${ref}/${call.key}`, turn.record);
-      return this.#resultOf(turn, loaded, call.key ?? '');
-    };
+  /** The usual job needs no reads, and so no promise. */
+  #apply(call: Call, input: Input, addTo?: AddToTurn): Result {
     const loaded = loadNow(call);
-    if (loaded !== null && !needsStage(loaded.record, input)) return act(loaded);
-    return load(call).then(async (found) => {
-      const name = found.record?.job?.onFailure === undefined ? TASKS.run : TASKS.onFailure;
-      return act(found, needsStage(found.record, input) ? await call.stageOf?.(name) : undefined);
-    });
+    if (loaded === null || needsStage(loaded.record, input)) return this.#readAndApply(call, input, addTo);
+    return this.#takeTurn(call, input, loaded, addTo);
   }
 
-  #resultOf(turn: Turn, { record: before, oldEntries }: Loaded, key: string): TypedResult {
-    const { record, replies, tasks } = turn;
-    const { job } = record;
+  async #readAndApply(call: Call, input: Input, addTo?: AddToTurn): Promise<TypedResult> {
+    const loaded = await load(call);
+    if (!needsStage(loaded.record, input)) return this.#takeTurn(call, input, loaded, addTo);
+    const stage = await call.stageOf?.(taskNameOf(loaded.record?.job));
+    return this.#takeTurn(call, input, { ...loaded, stage }, addTo);
+  }
+
+  #takeTurn(call: Call, input: Input, loaded: Loaded & Pick<Turn, 'stage'>, addTo?: AddToTurn): TypedResult {
+    const { labels, isUncertain } = call;
+    const { record: before, stage } = loaded;
+    const key = call.key ?? '';
+    const nowMs = this.#context.clock.now();
+    const turn = apply(before, input, this.#definition, { nowMs, stage, labels, isUncertain });
+    addTo?.(turn);
+    checkInvariants(before, turn.record);
+
+    const ref = before?.job?.task;
+    if (ref !== undefined && input.type !== 'outcome') this.#noteChange(`${ref}/${key}`, turn.record);
     for (const [kind, text, error] of turn.warnings) this.#warn(key, kind, text, error);
     if (turn.hasIgnored)
       this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
-    if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
-    tellParent(turn, before?.job);
-    for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
-    const result = job?.result?.value;
-    const entries = {
-      ...oldEntries,
-      ...moveLargeValues(record, oldEntries ? undefined : before),
-      ...keptOutcomes(turn),
-    };
-    answerAskers(turn, result);
-    return {
-      state: storedOf(record, key),
-      labels: labelsOf(record),
-      timers: { ...timersOf(record, this.#definition.keepMs), ...(turn.voidsRetry && { retry: null }) },
-      ...traceAndPriorityOf(job?.start.event),
-      ...(turn.clearsStream && { stream: null }),
-      ...(Object.keys(entries).length > 0 && { entries }),
-      ...(Object.keys(tasks).length > 0 && { tasks }),
-      ...(replies.length > 0 && { replies }),
-    };
+    return commitOf(turn, loaded, key);
   }
 
   #noteChange(task: string, record: JobRecord): void {
     this.#changes.set(task, record);
     if (this.#changes.size > CHANGES_MAX) this.#changes.delete(this.#changes.keys().next().value ?? '');
   }
-}
-
-/** @returns the entries that change */
-function keptOutcomes({ record, replaced, nowMs }: Turn): Readonly<Record<string, RunOutcome | null>> {
-  const isRecent = replaced !== undefined && nowMs - (replaced.endedAtMs ?? 0) < OUTCOME_KEEP_MS;
-  if (!isRecent && record.kept === undefined) return {};
-  const { kept, entries } = isRecent
-    ? keepOutcome(record.kept, { ...outcomeOfJob(replaced), entry: undefined }, nowMs)
-    : dropOutcomes(record.kept ?? [], nowMs);
-  record.kept = kept;
-  return entries;
 }

@@ -3,7 +3,7 @@
 import type { Entries, ViewedKey } from '../../core/hooks/index.ts';
 import { digestOf } from '../runs/ids.ts';
 import { plainSizeOf } from '../runs/plain-json.ts';
-import type { JobRecord, Next, Value } from './record.ts';
+import type { JobRecord, Loaded, Next, Value } from './record.ts';
 import type { StoredRecord } from './stored.ts';
 
 const INLINE_CHARS_MAX = 8192;
@@ -11,12 +11,13 @@ const SMALL_BYTES = 32 << 10;
 
 /**
  * Moves the record's new large values out of it.
- * @param before  as it is stored
+ * @param before  the record before its change
  * @returns the entries to write, and null for those that it no longer needs
  */
-export function moveLargeValues(record: JobRecord, before: JobRecord | undefined): Record<string, Value | null> {
-  const stored = valuesIn(before);
-  const entries: Record<string, Value | null> = {};
+export function moveLargeValues(record: JobRecord, before: Loaded): Record<string, Value | null> {
+  // A job that was just converted has stored none of its values in this form.
+  const stored = before.oldEntries === undefined ? valuesIn(before.record) : [];
+  const entries: Record<string, Value | null> = { ...before.oldEntries };
   const move = (name: string, given: Value): Value => {
     if (given.entry !== undefined) return { entry: given.entry, chars: given.chars, digest: given.digest };
     if (stored.includes(given) || plainSizeOf(given) <= INLINE_CHARS_MAX) return given;
@@ -24,7 +25,8 @@ export function moveLargeValues(record: JobRecord, before: JobRecord | undefined
     if (chars <= INLINE_CHARS_MAX) return given;
     const entry = `${name}/${record.order}`;
     entries[entry] = given;
-    return { entry, chars, digest: name === 'data' || name === 'next' ? digestOf(given.value) : undefined };
+    const isOfStart = name === 'data' || name === 'next';
+    return { entry, chars, digest: isOfStart ? digestOf(given.value) : undefined };
   };
   const moveData = (name: string, one: Next | undefined): void => {
     if (one !== undefined) one.start = { ...one.start, data: move(name, one.start.data) };
@@ -58,7 +60,7 @@ export async function readValue(given: Value, entries: Entries): Promise<Value> 
   return { ...given, ...found };
 }
 
-/** For a view. */
+/** Like `readValue`, for a view, whose entries are synchronous. */
 export function valueIn(given: Value | undefined, { entries }: Pick<ViewedKey, 'entries'>): unknown {
   return (given?.entry === undefined ? given : entries.get<Value>(given.entry))?.value;
 }

@@ -15,7 +15,10 @@ export function noteOwner({ record: { job } }: Turn, caller: string | null): voi
 /** Call it after the parent's cancel, which gets its reply once the job has ended. */
 export function awaitEnd(turn: Turn, cancel: CloudEvent, caller: string | null, { isPaused = false }): void {
   const { job } = turn.record;
-  if (job === undefined || !isSameChild(cancel, job.start.event)) return void turn.replies.push(noChild(caller));
+  if (job === undefined || !isSameChild(cancel, job.start.event)) {
+    turn.replies.push(noChild(caller));
+    return;
+  }
   if (caller === null) return;
   job.owner = caller;
   job.callers = [...(job.callers ?? []), caller];
@@ -23,13 +26,20 @@ export function awaitEnd(turn: Turn, cancel: CloudEvent, caller: string | null, 
   else if (isPaused && job.onFailure?.status === 'pending') turn.replies.push(noticeTo(caller, PAUSED));
 }
 
-/** A job that has used up its attempts has ended, and tells all its callers. */
+/** Tells the parent that its open job is held, or continues. A job that has ended tells all its callers anyway. */
 export function tellParent({ record: { job }, replies }: Turn, before: Job | undefined): void {
-  if (job?.owner === undefined || isEnd(job.phase) || replies.some(({ to }) => to === job.owner)) return;
+  if (job?.owner === undefined || isEnd(job.phase)) return;
+  const isTold = replies.some(({ to }) => to === job.owner);
+  if (isTold || !hasNews(job, before)) return;
+  const whyHeld = job.phase === 'held' ? job.error : undefined;
+  replies.push(noticeTo(job.owner, whyHeld));
+}
+
+function hasNews(job: Job, before: Job | undefined): boolean {
   const isHeld = job.phase === 'held';
-  const wasHeld = before !== undefined && (before.phase === 'held' || isExhausted(before));
   // A new request from the parent has not been told anything yet. A cancel always gets a notice, so that the parent knows that it has
   // arrived.
-  const isNews = job.owner === before?.owner ? isHeld !== wasHeld : isHeld || job.phase === 'cancelling';
-  if (isNews) replies.push(noticeTo(job.owner, isHeld ? job.error : undefined));
+  if (before === undefined || job.owner !== before.owner) return isHeld || job.phase === 'cancelling';
+  const wasHeld = before.phase === 'held' || isExhausted(before);
+  return isHeld !== wasHeld;
 }

@@ -7,7 +7,7 @@
  *                            │ └────┴─ asks to wait ────▶ postponed                 │
  *                            └────────────────── a retry of a failed job ◀──────────┘
  *
- * actions.ts says what each action does.
+ * starts.ts and actions.ts say what each action does, and invariants.ts what is true after it.
  */
 
 import type { Labels, TaskStage } from '../../core/hooks/index.ts';
@@ -45,7 +45,7 @@ export type StartAction = 'update' | 'reschedule' | 'join' | 'runNext' | 'replac
 interface Row extends Readonly<Record<IfOpen, StartAction>> {
   readonly cancel: 'cancel' | 'abort' | 'cancelFailure' | null;
   readonly retry: 'retry' | 'retryLater' | 'release' | null;
-  /** Of its task. */
+  /** What to do when the job's task ends. */
   readonly outcome: 'end' | 'queue' | 'endCancel' | 'endFailure' | 'countAttempts' | null;
   readonly timer: 'queue' | null;
 }
@@ -85,7 +85,7 @@ export function statusOf(phase: Phase): 'running' | 'held' | 'done' | 'failed' |
   return isEnd(phase) || phase === 'held' ? phase : 'running';
 }
 
-/** The reverse, from what a `WorkflowRun` has. */
+/** The phase of a job that is shown as this `WorkflowRun`. */
 export function phaseOfRun({
   status,
   undoing,

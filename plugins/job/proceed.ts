@@ -3,29 +3,46 @@
 import { taskOf } from '../runs/attempts.ts';
 import type { StepRetry } from '../runs/context.ts';
 import { finish, isExhausted, queue, retry } from './actions.ts';
-import { isEnd, rowOf } from './phases.ts';
+import { isEnd, type Phase, rowOf } from './phases.ts';
 import { type Job, TASKS } from './record.ts';
 import { beginNext, takeOver } from './starts.ts';
 import type { Rules, Turn } from './turn.ts';
 
+type Move = (turn: Turn, job: Job) => void;
+
+/** What a job does next if it has no task. Null: it waits for an input. A delayed job also has to be due. */
+const WITHOUT_TASK: Readonly<Record<Phase, Move | null>> = {
+  delayed: queue,
+  postponed: queue,
+  requeued: queue,
+  queued: startRun,
+  held: null,
+  cancelling: (turn, job) => finish(turn, job, 'cancelled'),
+  failing: continueFailure,
+  done: null,
+  failed: null,
+  cancelled: null,
+};
+
 export function proceed(turn: Turn): void {
-  for (let { job } = turn.record; job !== undefined && step(turn, job); job = turn.record.job);
+  while (turn.record.job !== undefined) {
+    const move = nextMove(turn, turn.record.job);
+    if (move === null) return;
+    move(turn, turn.record.job);
+  }
 }
 
-/** @returns whether the key may get further */
-function step(turn: Turn, job: Job): boolean {
+function nextMove(turn: Turn, job: Job): Move | null {
   const { phase, task, dueAtMs = 0 } = job;
   const { next } = turn.record;
-  if (isEnd(phase) && isEndedByHand(job)) finish(turn, job, phase);
-  else if (next !== undefined && isEnd(phase)) beginNext(turn, job, next);
-  else if (next !== undefined && phase === 'postponed') takeOver(turn, job, next);
-  else if (task !== undefined) return false;
-  else if (rowOf(phase).timer === 'queue' && dueAtMs <= turn.nowMs) queue(turn, job);
-  else if (phase === 'queued') startRun(turn, job);
-  else if (phase === 'cancelling') finish(turn, job, 'cancelled');
-  else if (phase === 'failing') continueFailure(turn, job);
-  else return false;
-  return true;
+  if (isEnd(phase) && isEndedByHand(job)) return () => finish(turn, job, phase);
+  if (next !== undefined) {
+    if (isEnd(phase)) return () => beginNext(turn, job, next);
+    if (phase === 'postponed') return () => takeOver(turn, job, next);
+  }
+  const waitsForTimer = rowOf(phase).timer !== null && dueAtMs > turn.nowMs;
+  if (task !== undefined || waitsForTimer) return null;
+  return WITHOUT_TASK[phase];
 }
 
 /** Whether `setState` or a conversion has set the job's phase to an end, without the rest of what ending a job does. */
@@ -41,12 +58,17 @@ function startRun(turn: Turn, job: Job): void {
 }
 
 function continueFailure(turn: Turn, job: Job): void {
-  const { rules } = turn;
-  if (rules.hasOnFailure && (job.onFailure?.status ?? 'pending') === 'pending') {
-    job.onFailure ??= { status: 'pending', startedAtMs: turn.nowMs };
-    turn.tasks[TASKS.onFailure] = { data: newTask(turn, job), ...taskOf(rules.retry, job.onFailure) };
-  } else if (job.wantsRetry) retry(turn, Object.assign(job, { phase: 'failed' }));
-  else finish(turn, job, 'failed');
+  const hasCalledOnFailure = job.onFailure !== undefined && job.onFailure.status !== 'pending';
+  if (turn.rules.hasOnFailure && !hasCalledOnFailure) return startOnFailure(turn, job);
+  if (!job.wantsRetry) return finish(turn, job, 'failed');
+  // The job does not finish, so its callers keep waiting for the retry.
+  job.phase = 'failed';
+  retry(turn, job);
+}
+
+function startOnFailure(turn: Turn, job: Job): void {
+  job.onFailure ??= { status: 'pending', startedAtMs: turn.nowMs };
+  turn.tasks[TASKS.onFailure] = { data: newTask(turn, job), ...taskOf(turn.rules.retry, job.onFailure) };
 }
 
 export function retryOf({ retry, timeoutMs }: Rules, { start }: Job, name: keyof typeof TASKS): StepRetry {

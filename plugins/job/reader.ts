@@ -9,12 +9,12 @@ import type { RunPhase, WorkflowRun } from '../runs/run-state.ts';
 import { apply } from './apply.ts';
 import { commandOf, startOf } from './inputs.ts';
 import { loadViewed } from './load.ts';
-import { isRetried, takes } from './phases.ts';
-import { type JobRecord, labelsOf, TASKS } from './record.ts';
+import { takes } from './phases.ts';
+import { type JobRecord, labelsOf, taskNameOf } from './record.ts';
+import { latestRun, startsOf } from './repeats.ts';
 import { outcomeOf } from './replies.ts';
-import { latestRun, startsOf } from './starts.ts';
 import type { Rules } from './turn.ts';
-import { show } from './view.ts';
+import { committedRecord, show } from './view.ts';
 
 export function readerOf(rules: Rules): RunReader {
   return {
@@ -51,16 +51,10 @@ function committedOutcome(record: JobRecord | undefined, { run, start }: WantedR
   return outcomeOf(record, wanted) ?? wanted ?? latestRun(record);
 }
 
-function committedRecord(rules: Rules, key: CurrentKey): JobRecord | undefined {
-  const { record } = loadViewed(key);
-  if (record?.job === undefined || !isRetried(record.job.phase, key.labels)) return record;
-  return apply(record, { type: 'retry', conditions: {} }, rules, { nowMs: key.nowMs }).record;
-}
-
 function preview(rules: Rules, key: CurrentKey, events: readonly Delivery[]) {
   const { pipeline, nowMs } = key;
   const committed = committedRecord(rules, key);
-  const known = key.stageOf(committed?.job?.onFailure === undefined ? TASKS.run : TASKS.onFailure);
+  const known = key.stageOf(taskNameOf(committed?.job));
   let record = committed;
   let knownTask = committed?.job?.task;
   const stageNow = (): TaskStage => (knownTask !== undefined && record?.job?.task === knownTask ? known : 'waiting');
@@ -76,5 +70,6 @@ function preview(rules: Rules, key: CurrentKey, events: readonly Delivery[]) {
 function phaseOf({ status, dueAtMs, steps }: WorkflowRun, stage: TaskStage, nowMs: number): RunPhase {
   if (status !== 'running' && status !== 'not-started') return status;
   if (stage === 'running') return 'running';
-  return (dueAtMs ?? steps.at(-1)?.dueAtMs ?? 0) > nowMs ? 'delayed' : 'waiting';
+  const nextAttemptMs = dueAtMs ?? steps.at(-1)?.dueAtMs ?? 0;
+  return nextAttemptMs > nowMs ? 'delayed' : 'waiting';
 }

@@ -36,7 +36,7 @@ export interface JobRecord {
 /** A record as a call or a view has read it. */
 export interface Loaded {
   readonly record: JobRecord | undefined;
-  /** Set for a converted run: removes its entries. */
+  /** Set for a job of data format 10: the changes that remove its old entries. */
   readonly oldEntries?: Readonly<Record<string, null>>;
 }
 
@@ -55,17 +55,17 @@ export interface Job extends Next {
   endedAtMs?: number | undefined;
   /** The `ref` in the data of its task, until that has an outcome. */
   task?: string | undefined;
-  /** It may have run, although its task has not. */
+  /** The job counts as begun even if its current task has not, as after a retry or a crash. A start then leaves its data alone. */
   hasBegun?: true | undefined;
   /** The calls of `run` and of `onFailure`. Until a task's outcome, its attempts are in that task. */
   run?: Calls | undefined;
   onFailure?: Calls | undefined;
-  /** From an earlier task. */
+  /** The last checkpoint of an earlier task, from which the next one resumes. */
   checkpoint?: Value | undefined;
   result?: Value | undefined;
   /** Why it has failed, is cancelled or is held. */
   error?: string | undefined;
-  /** Of a hold that data format 10 has stored. */
+  /** The stack of a hold that data format 10 has stored. */
   readonly heldStack?: string | undefined;
   retries?: number | undefined;
   /** It is retried once `onFailure` has ended. */
@@ -80,7 +80,7 @@ export interface Start {
   /** Derived from the event, so it is the same if that is handled again. */
   readonly id: string;
   readonly offset?: number | undefined;
-  /** Without its data. */
+  /** The starting event, without its data. */
   readonly event: CloudEvent;
   readonly data: Value;
 }
@@ -91,7 +91,7 @@ export interface Value {
   /** What the `input` schema has made of it, unless that is the same. */
   readonly output?: SchemaOutput | undefined;
   readonly entry?: string | undefined;
-  /** Of its entry. */
+  /** The length of that entry, as JSON. */
   readonly chars?: number | undefined;
   /** Compares data without reading its entry. */
   readonly digest?: string | undefined;
@@ -100,6 +100,11 @@ export interface Value {
 export interface Calls extends Omit<StepRecord, 'name'> {
   /** It has failed by using up its attempts, and not by a `NonRetryableError`. */
   readonly isExhausted?: true | undefined;
+}
+
+/** The name of the job's latest task. */
+export function taskNameOf(job: Job | undefined): string {
+  return job?.onFailure === undefined ? TASKS.run : TASKS.onFailure;
 }
 
 /** The key shows its refused start in place of a finished job. An open or failed one stays visible, because you can still act on it. */

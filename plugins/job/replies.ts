@@ -1,17 +1,17 @@
 /** How a job's outcome reaches those who wait for it: the requests that have started it, and those that ask for its result (E336). */
 
 import { faultInReply, type LaterReply, RequestError } from '../../core/hooks/index.ts';
-import { repliesWith } from '../runs/callers.ts';
+import { type Askers, repliesWith } from '../runs/callers.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { errorOf } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { INTERRUPTED_JOB, isOwned, NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
 import type { ErrorRecord } from '../runs/run-state.ts';
-import { isExhausted } from './actions.ts';
+import { holdsWorkflow, isExhausted } from './actions.ts';
 import { isEnd } from './phases.ts';
 import type { Job, JobRecord } from './record.ts';
-import { latestRun } from './starts.ts';
+import { latestRun } from './repeats.ts';
 import type { Turn } from './turn.ts';
 
 /** A large result is in the outcome's `entry`, unless it was read. */
@@ -19,8 +19,9 @@ export function outcomeOfJob(job: Job): RunOutcome {
   const { phase: status, number: run, error, result } = job;
   if (!isEnd(status)) return { status: 'open', run };
   const ended = { status, run, attempt: job.run?.attempts };
-  if (status === 'done') return { ...ended, value: result?.value, ...(result?.entry && { entry: result.entry }) };
-  return { ...ended, error, ...(status === 'failed' && { failure: failureOfJob(job), stack: job.run?.stack }) };
+  if (status === 'cancelled') return { ...ended, error };
+  if (status === 'failed') return { ...ended, error, failure: failureOfJob(job), stack: job.run?.stack };
+  return { ...ended, value: result?.value, entry: result?.entry };
 }
 
 /** @param wanted  a job's number. Default: that of the key's latest start. @returns undefined for a job that was replaced */
@@ -30,11 +31,15 @@ export function outcomeOf(record: JobRecord | undefined, wanted?: number): RunOu
   const run = wanted ?? latestRun(record);
   if (refusal !== undefined && (wanted === undefined || job === undefined))
     return { status: 'failed', run, error: refusalText(refusal.error) };
-  if (job !== undefined && (run === job.number || run === job.tookOver)) return outcomeOfJob(job);
+  if (job !== undefined && hasNumber(job, run)) return outcomeOfJob(job);
   return run === next?.number ? { status: 'open', run } : undefined;
 }
 
-/** What its code has thrown. */
+function hasNumber({ number, tookOver }: Job, run: number): boolean {
+  return run === number || run === tookOver;
+}
+
+/** What the job's code has thrown. */
 function failureOfJob({ run, error = 'failed' }: Job): ErrorRecord {
   return { name: 'Error', message: run?.error ?? error, code: run?.code, cause: run?.cause };
 }
@@ -45,33 +50,45 @@ export function errorOfJob(job: Job): Error {
 }
 
 export function repliesToCallers(job: Job): LaterReply[] {
-  const { phase, callers = [], error = phase } = job;
-  if (phase === 'cancelled') {
-    const isInterrupted = isOwned(job.start.event) && job.run?.isUncertain;
-    const more = isInterrupted && { cause: errorOf({ name: INTERRUPTED_JOB, message: 'it may have had its effect' }) };
-    return callers.map((to) => ({ to, error: Object.assign(new RequestError(phase, error), more) }));
-  }
-  if (phase === 'failed') {
-    // A workflow that has called this job is held if it gets the reason `dead-letter`, and does not fail.
-    const failure = new RequestError(isExhausted(job) ? 'dead-letter' : 'failed', error);
-    const isAwaited = isExhausted(job) && job.start.event.workflowcall !== undefined;
-    const cause = Object.assign(errorOfJob(job), isAwaited && { name: NOTICES.failedJob });
-    return callers.map((to) => ({ to, error: Object.assign(failure, { cause }) }));
-  }
-  return repliesWith(job.result?.value, callers);
+  const { phase, callers = [] } = job;
+  if (phase === 'done') return repliesWith(job.result?.value, callers);
+  const error = phase === 'failed' ? failureForCallers(job) : cancelForCallers(job);
+  return callers.map((to) => ({ to, error }));
+}
+
+function failureForCallers(job: Job): RequestError {
+  // A workflow that has called this job is held if it gets the reason `dead-letter`, and does not fail.
+  const reason = isExhausted(job) ? 'dead-letter' : 'failed';
+  const cause = errorOfJob(job);
+  if (holdsWorkflow(job)) cause.name = NOTICES.failedJob;
+  return Object.assign(new RequestError(reason, job.error ?? 'failed'), { cause });
+}
+
+function cancelForCallers({ start, run, error = 'cancelled' }: Job): RequestError {
+  const cancel = new RequestError('cancelled', error);
+  if (isOwned(start.event) && run?.isUncertain)
+    cancel.cause = errorOf({ name: INTERRUPTED_JOB, message: 'it may have had its effect' });
+  return cancel;
 }
 
 /** Replies to those whose jobs have ended. Call it once the record's large values have their entries. */
-export function answerAskers({ record, replies, replaced }: Turn, resultOfJob: unknown): void {
-  const waiting = record.asked?.filter(([to, run]) => {
-    const isReplaced = replaced !== undefined && (run === replaced.number || run === replaced.tookOver);
-    const outcome = isReplaced
-      ? { ...outcomeOfJob(replaced), entry: outcomeEntry(replaced.number) }
-      : { ...(outcomeOf(record, run) ?? lostOutcome(run)), value: resultOfJob };
-    if (outcome.status !== 'open') replies.push(replyOf(to, outcome));
-    return outcome.status === 'open';
-  });
-  record.asked = waiting?.length ? waiting : undefined;
+export function answerAskers(turn: Turn, resultOfJob: unknown): void {
+  const { record, replies } = turn;
+  if (record.asked === undefined) return;
+  const waiting: Askers[number][] = [];
+  for (const [to, run] of record.asked) {
+    const outcome = askedOutcome(turn, run, resultOfJob);
+    if (outcome.status === 'open') waiting.push([to, run]);
+    else replies.push(replyOf(to, outcome));
+  }
+  record.asked = waiting.length > 0 ? waiting : undefined;
+}
+
+function askedOutcome({ record, replaced }: Turn, run: number, resultOfJob: unknown): RunOutcome {
+  if (replaced !== undefined && hasNumber(replaced, run))
+    return { ...outcomeOfJob(replaced), entry: outcomeEntry(replaced.number) };
+  const outcome = outcomeOf(record, run) ?? lostOutcome(run);
+  return { ...outcome, value: resultOfJob };
 }
 
 /** A result that does not fit into a reply stays in its entry. */

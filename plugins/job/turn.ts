@@ -13,7 +13,7 @@ export interface Rules {
   readonly startOn: string;
   readonly ifOpen: IfOpen;
   readonly retry: StepRetry;
-  /** Of each attempt of `run`, unless that is the handler's. */
+  /** Limits each attempt of `run`. Undefined if the handler's timeout does that. */
   readonly timeoutMs: number | undefined;
   readonly hasOnFailure: boolean;
 }
@@ -51,11 +51,13 @@ export interface Turn extends Circumstances {
 }
 
 export function beginTurn(before: JobRecord | undefined, rules: Rules, circumstances: Circumstances): Turn {
-  const { job, next } = before ?? {};
-  const record =
-    before === undefined
-      ? { queue: rules.name, order: 0 }
-      : { ...before, order: before.order + 1, job: job && { ...job }, next: next && { ...next } };
+  const record = before === undefined ? { queue: rules.name, order: 0 } : copyToChange(before);
   const { nowMs, stage, isUncertain } = circumstances;
   return { nowMs, stage, isUncertain, rules, record, tasks: {}, replies: [], answers: [], warnings: [] };
+}
+
+/** The key's next record, whose `job` and `next` you may change. */
+export function copyToChange(before: JobRecord): JobRecord {
+  const { order, job, next } = before;
+  return { ...before, order: order + 1, job: job && { ...job }, next: next && { ...next } };
 }

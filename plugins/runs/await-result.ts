@@ -152,10 +152,9 @@ async function timeoutError(
   timeoutMs: number,
   hasResponded: boolean,
 ): Promise<RequestError> {
+  const text = `${queries.nameOf(key)} has not ended within ${timeoutMs} ms`;
+  if (!hasResponded) return new RequestError('timeout', `${text}. No worker has responded`);
   // The worker may have gone since.
-  const run = hasResponded
-    ? await within(WORKER_WAIT_MS, undefined, () => queries.run(key)).catch(() => {})
-    : undefined;
-  const why = run?.status === 'held' ? `. It is held: ${run.error}` : hasResponded ? '' : '. No worker has responded';
-  return new RequestError('timeout', `${queries.nameOf(key)} has not ended within ${timeoutMs} ms${why}`);
+  const run = await within(WORKER_WAIT_MS, undefined, () => queries.run(key)).catch(() => {});
+  return new RequestError('timeout', run?.status === 'held' ? `${text}. It is held: ${run.error}` : text);
 }

@@ -15,7 +15,7 @@ export const LABELS_OF_PHASE = {
   cancelled: { status: 'cancelled' },
 } as const satisfies Record<RunPhase, object>;
 
-/** It reads no runs. */
+/** Counts from the pipeline's status and its labels, and reads no runs. */
 export async function countWork(
   runtime: Pick<RunsRuntime, 'statusOf' | 'countStates'>,
   pipeline: string,

@@ -63,12 +63,17 @@ export function propertiesOf(value: unknown): Readonly<Record<string, unknown>> 
 
 /** A message that is short enough to store. */
 export function messageOf(error: unknown): string {
-  const { name, message } = propertiesOf(error);
-  const isPlain = typeof name !== 'string' || ['Error', 'NonRetryableError', 'StepError'].includes(name);
-  let text = typeof message !== 'string' ? contentOf(error) : isPlain ? message : `${name}: ${message}`;
+  let text = wholeMessageOf(error);
   for (let length = ERROR_MAX; JSON.stringify(text).length > ERROR_MAX + 50; length >>= 1)
     text = `${text.slice(0, length)}…`;
   return text;
+}
+
+function wholeMessageOf(error: unknown): string {
+  const { name, message } = propertiesOf(error);
+  if (typeof message !== 'string') return contentOf(error);
+  const isPlain = typeof name !== 'string' || ['Error', 'NonRetryableError', 'StepError'].includes(name);
+  return isPlain ? message : `${name}: ${message}`;
 }
 
 /** For a task's error whose record holds only a text. "fetch failed" alone does not say what to repair. */

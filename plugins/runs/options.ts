@@ -28,10 +28,16 @@ export function faultInOptions(options: unknown, known: readonly string[]): stri
 export function faultInNumbers(options: object): string | null {
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || !NUMBERS.includes(name)) continue;
-    if (name === 'attempts' && !(value >= 1)) return `needs at least 1 for attempts, found ${value}`;
-    if (name === 'thenEveryMs' && !(value > 0)) return `needs a thenEveryMs above 0, found ${value}`;
-    if (typeof value !== 'number' || (name !== 'attempts' && !(Math.abs(value) <= DURATION_MAX_MS)))
-      return `needs a finite number for ${name}, found ${typeof value === 'number' ? value : `a ${typeof value}`}`;
+    const fault = faultInNumber(name, value);
+    if (fault !== null) return fault;
   }
   return null;
+}
+
+function faultInNumber(name: string, value: number): string | null {
+  if (name === 'attempts' && !(value >= 1)) return `needs at least 1 for attempts, found ${value}`;
+  if (name === 'thenEveryMs' && !(value > 0)) return `needs a thenEveryMs above 0, found ${value}`;
+  if (typeof value !== 'number') return `needs a finite number for ${name}, found a ${typeof value}`;
+  const max = name === 'attempts' ? Infinity : DURATION_MAX_MS;
+  return Math.abs(value) <= max ? null : `needs a finite number for ${name}, found ${value}`;
 }

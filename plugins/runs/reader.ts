@@ -11,7 +11,7 @@ import { DROP_REASONS, findStart, type KeyStarts, type StartId } from './known-s
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf, type RunPosition } from './position.ts';
 import { type RunActions, type RunRow, rowOf } from './run-row.ts';
-import { hasEnded, idOf, type RunChange, type RunPhase, type WorkflowRun } from './run-state.ts';
+import { hasEnded, idOf, type RunChange, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
 
 /** A run by its number, or by a start that has led to it. With neither, it is the run of the key's latest start. */
 export interface WantedRun {
@@ -56,10 +56,10 @@ export interface AwaitedOutcome extends RunOutcome {
 
 /** What `changes$` compares. */
 interface Progress {
-  /** Of the key's run; -1 without one. */
+  /** The number of the key's run, or -1 if it has none. */
   readonly number: number;
   readonly phase: RunPhase | undefined;
-  /** By step. */
+  /** How many attempts of each step have ended. */
   readonly attempts: Readonly<Record<string, number>>;
 }
 
@@ -180,35 +180,47 @@ function numberOf(reader: RunReader, key: CurrentKey, run: WorkflowRun | undefin
 }
 
 function changesSince(reader: RunReader, current: CurrentKey, since: Progress): RunChange[] {
-  const { key, entries } = current;
   const run = reader.current(current, []);
-  const isNew = numberOf(reader, current, run) !== since.number;
-  // A run can end and be replaced in one commit, and is then found only by its outcome.
-  const replaced = isNew ? entries.list<RunOutcome>({ prefix: OUTCOME_PREFIX }).map(({ value }) => value) : [];
-  const isNews = (one: RunOutcome): boolean =>
-    one.run === since.number ? one.status !== since.phase : one.run > since.number;
-  // While a refused start is shown, it hides the key's previous run. That run ended earlier, so we must not report its end as a
-  // change.
-  const ended = (since.number < 0 && since.phase !== undefined ? [] : replaced)
-    .filter(isNews)
-    .sort((a, b) => a.run - b.run);
-  const changes = ended.flatMap(({ status: phase, error, attempt }) =>
-    phase === 'open' || phase === 'missing' ? [] : { key, phase, attempt, error },
-  );
-  if (run?.phase === undefined) return changes;
-  const { phase, steps } = run;
-  if (hasEnded(run) || phase === 'held') {
-    const step = steps.find(({ isHeld }) => isHeld) ?? steps.findLast(({ attempts }) => attempts !== undefined);
-    const change = { key, phase, attempt: step?.attempts, error: run.error };
-    return isNew || phase !== since.phase ? [...changes, change] : changes;
-  }
-  const failed = steps.filter(
-    (step) => step.error !== undefined && (step.attempts ?? 0) > (isNew ? 0 : (since.attempts[idOf(step)] ?? 0)),
-  );
-  return [...changes, ...failed.map(({ attempts: attempt, error }) => ({ key, phase, attempt, error }))];
+  const number = numberOf(reader, current, run);
+  if (number === since.number) return changesOfRun(current.key, run, since);
+  const beginning = { number, phase: undefined, attempts: {} };
+  return [...endsOfReplacedRuns(current, since), ...changesOfRun(current.key, run, beginning)];
 }
 
-/** Without the commands for other pipelines of the topic. */
+/** A run can end and be replaced in one commit, and is then found only by its outcome. */
+function endsOfReplacedRuns({ key, entries }: CurrentKey, since: Progress): RunChange[] {
+  // While a refused start is shown, it hides the key's previous run. That run ended earlier, so its end is no change.
+  const showedRefusal = since.number < 0 && since.phase !== undefined;
+  if (showedRefusal) return [];
+  const outcomes = entries.list<RunOutcome>({ prefix: OUTCOME_PREFIX }).map(({ value }) => value);
+  outcomes.sort((a, b) => a.run - b.run);
+  const changes: RunChange[] = [];
+  for (const { run, status: phase, error, attempt } of outcomes) {
+    if (phase === 'open' || phase === 'missing') continue;
+    const isNews = run === since.number ? phase !== since.phase : run > since.number;
+    if (isNews) changes.push({ key, phase, attempt, error });
+  }
+  return changes;
+}
+
+function changesOfRun(key: string, run: WorkflowRun | undefined, since: Progress): RunChange[] {
+  if (run?.phase === undefined) return [];
+  const { phase, steps } = run;
+  if (hasEnded(run) || phase === 'held') {
+    if (phase === since.phase) return [];
+    const step = steps.find(({ isHeld }) => isHeld) ?? steps.findLast(({ attempts }) => attempts !== undefined);
+    return [{ key, phase, attempt: step?.attempts, error: run.error }];
+  }
+  const failed = steps.filter((step) => hasFailedSince(step, since));
+  return failed.map(({ attempts: attempt, error }) => ({ key, phase, attempt, error }));
+}
+
+function hasFailedSince(step: StepRecord, since: Progress): boolean {
+  const { error, attempts = 0 } = step;
+  return error !== undefined && attempts > (since.attempts[idOf(step)] ?? 0);
+}
+
+/** The key's unhandled events, without the commands for other pipelines of the topic. */
 function eventsOf({ unhandled, pipelineNames }: CurrentKey): readonly Delivery[] {
   return unhandled.filter((one) => !isCommand(one.event) || isCommandFor(one, pipelineNames));
 }

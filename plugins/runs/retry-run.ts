@@ -29,28 +29,31 @@ export async function retryRun(
   pipeline: string,
   key: string,
 ): Promise<void> {
-  const { workflow, status, error, version, isJob, id, undoing } = propertiesOf(await runtime.stateOf(pipeline, key));
+  const run = propertiesOf(await runtime.stateOf(pipeline, key));
+  const { workflow, status, id } = run;
   const where = `key ${JSON.stringify(key)} of pipeline ${pipeline}`;
   if (typeof workflow !== 'string') throw new RangeError(`${where} has no run`);
   if (isShownRefusal({ status, id })) throw new RangeError(`${where} ${REDRIVE_ADVICE}`);
-  if (isJob ? !takes(phaseOfRun({ status, undoing }), 'retry') : version !== undefined && status !== 'held')
-    throw new RangeError(
-      `the run of ${where} is ${status}: you can only retry ${isJob ? 'a failed job' : 'a held run, and an ended one is final'}`,
-    );
-  if (version === undefined && status !== 'failed' && (status !== 'running' || error === undefined))
-    throw new RangeError(`the run of ${where} is ${status}: you can only retry a failed run`);
+  const needed = unmetNeedOf(run);
+  if (needed !== null) throw new RangeError(`the run of ${where} is ${status}: you can only retry ${needed}`);
   const hasActed = await runtime.commandRun?.(pipeline, key, 'retry').catch((error: unknown) => {
     if (!isUnknownCall(error)) throw error;
   });
-  // Another caller may have retried it meanwhile.
-  if (
-    hasActed === false &&
-    propertiesOf(await runtime.stateOf(pipeline, key)).status === status &&
-    status !== 'running'
-  )
-    throw new RangeError(`the run of ${where} is ${status}, and takes no retry`);
+  if (hasActed === false && status !== 'running') {
+    // Another caller may have retried it meanwhile.
+    const latest = propertiesOf(await runtime.stateOf(pipeline, key));
+    if (latest.status === status) throw new RangeError(`the run of ${where} is ${status}, and takes no retry`);
+  }
   if (hasActed !== undefined) return;
   // A hand-written runtime lacks the command, and so does an older worker during a deploy.
   const labels = status === 'running' ? {} : { labels: { workflow, status: 'running' } };
   await runtime.setState(pipeline, key, { timers: { retry: { afterMs: 0 } }, ...labels });
+}
+
+/** @returns what a retry needs, or null if this run takes one */
+function unmetNeedOf({ status, error, version, isJob, undoing }: Readonly<Record<string, unknown>>): string | null {
+  if (isJob) return takes(phaseOfRun({ status, undoing }), 'retry') ? null : 'a failed job';
+  if (version !== undefined) return status === 'held' ? null : 'a held run, and an ended one is final';
+  const isFailing = status === 'running' && error !== undefined;
+  return status === 'failed' || isFailing ? null : 'a failed run';
 }

@@ -138,13 +138,12 @@ export class RunQueries {
     try {
       for await (const { key, state } of list(this.#peeking && { type })) {
         after = key;
-        if (started(state) !== undefined && state !== undefined) yield { key, run: state };
+        if (isStarted(state)) yield { key, run: state };
       }
     } catch (error) {
       // An older worker refuses the parameter `query`. Any other wrong parameter is refused again.
       if (after !== undefined || !(error instanceof TypeError)) throw error;
-      for await (const { key, state } of list())
-        if (started(state) !== undefined && state !== undefined) yield { key, run: state };
+      for await (const { key, state } of list()) if (isStarted(state)) yield { key, run: state };
     }
   }
 
@@ -249,7 +248,11 @@ function storedKey(key: string): string {
 }
 
 function started(run: WorkflowRun | undefined): WorkflowRun | undefined {
-  return run?.status === 'not-started' ? undefined : run;
+  return isStarted(run) ? run : undefined;
+}
+
+function isStarted(run: WorkflowRun | undefined): run is WorkflowRun {
+  return run !== undefined && run.status !== 'not-started';
 }
 
 export function isUnknownCall(error: unknown): boolean {

@@ -72,11 +72,10 @@ const runningRun = object({ id: text, event });
 
 /** Checks a `WorkflowRun`. */
 export function issueInRun(run: unknown): Issue | null {
-  return (
-    anyRun(run) ??
-    lists(run) ??
-    (['running', 'held'].includes(String(propertiesOf(run).status)) ? runningRun(run) : null)
-  );
+  const issue = anyRun(run) ?? lists(run);
+  if (issue !== null) return issue;
+  const { status } = propertiesOf(run);
+  return status === 'running' || status === 'held' ? runningRun(run) : null;
 }
 
 /** Up to data format 6, the state was the whole run. */

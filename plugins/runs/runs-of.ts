@@ -25,18 +25,18 @@ import {
   withoutUndo,
 } from './arguments.ts';
 import { awaitResult, within } from './await-result.ts';
-import { COMMANDS, type Conditions } from './commands.ts';
-import { countWork, LABELS_OF_PHASE } from './counts.ts';
+import { COMMANDS } from './commands.ts';
+import { countWork } from './counts.ts';
 import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
+import { commandAll, phaseOf, select } from './selections.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
-const COMMANDS_AT_ONCE = 200;
-const COMMAND_TIMEOUT_MS = 3_600_000;
+
 type End = StreamEnd<(typeof ENDS)[number]>;
 
 /**
@@ -209,7 +209,7 @@ export class Runs<Data = unknown, Result = unknown> {
       checkPrefix('cancel', which);
       // A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs.
       const usual = ['held', 'running', ...(this.#definition.runs?.isJob ? [] : ['failed'])];
-      return await this.#commandAll(COMMANDS.cancel, { ...which, ...options }, usual);
+      return await commandAll(this.#queries, COMMANDS.cancel, { ...which, ...options }, usual);
     }
     const to = { pipeline: this.#pipeline };
     await this.#storeForRun(eventOf(which, COMMANDS.cancel, { ...options, to }));
@@ -235,14 +235,14 @@ export class Runs<Data = unknown, Result = unknown> {
     if (typeof which !== 'string') {
       checkSelection('retry', which, []);
       checkPrefix('retry', which);
-      return await this.#commandAll(COMMANDS.retry, { ...which, version }, ['failed', 'held']);
+      return await commandAll(this.#queries, COMMANDS.retry, { ...which, version }, ['failed', 'held']);
     }
     if (await this.#queries.request(which, COMMANDS.retry, { version })) return 1;
     const run = await this.get(which);
-    if (run && isShownRefusal(run)) throw new RangeError(`${this.#queries.nameOf(which)} ${REDRIVE_ADVICE}`);
-    throw new RangeError(
-      `${this.#queries.nameOf(which)} ${run ? `is ${run.status}: you can only retry a held run or a failed job` : 'has no run'}`,
-    );
+    const name = this.#queries.nameOf(which);
+    if (run === undefined) throw new RangeError(`${name} has no run`);
+    if (isShownRefusal(run)) throw new RangeError(`${name} ${REDRIVE_ADVICE}`);
+    throw new RangeError(`${name} is ${run.status}: you can only retry a held run or a failed job`);
   }
 
   /** In the order of their keys, a page at a time. */
@@ -250,7 +250,7 @@ export class Runs<Data = unknown, Result = unknown> {
     which: RunSelection & { readonly after?: string | undefined } = {},
   ): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun<Result> }> {
     checkSelection('list', which, ['after']);
-    yield* this.#select('run', which) as AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
+    yield* select(this.#queries, 'run', which) as AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
   }
 
   /** Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog. */
@@ -261,10 +261,12 @@ export class Runs<Data = unknown, Result = unknown> {
     const { by } = propertiesOf(options);
     if (by !== undefined && by !== 'phase') throw new RangeError(`counts can count by phase, found ${String(by)}`);
     const counts = await countWork(this.#runtime, this.#pipeline, { isJob: this.#definition.runs?.isJob });
+    if (by === undefined) return counts;
+    const byPhase = { ...counts, suspended: 0 };
     // A job is one piece of work.
-    if (by === undefined || this.#definition.runs?.isJob) return { ...counts, ...(by && { suspended: 0 }) };
-    const byPhase = { ...counts, waiting: 0, delayed: 0, running: 0, suspended: 0 };
-    for await (const { run } of this.#select('phase', { status: 'running' })) byPhase[phaseOf(run)] += 1;
+    if (this.#definition.runs?.isJob) return byPhase;
+    for (const phase of ['waiting', 'delayed', 'running'] as const) byPhase[phase] = 0;
+    for await (const { run } of select(this.#queries, 'phase', { status: 'running' })) byPhase[phaseOf(run)] += 1;
     return byPhase;
   }
 
@@ -290,55 +292,6 @@ export class Runs<Data = unknown, Result = unknown> {
   streamResponse(key: string, request: Request, options?: RunStreamOptions): Response {
     return this.#runtime.streamResponse(this.#pipeline, key, request, streamOptionsOf(options));
   }
-
-  async *#select(
-    shown: 'run' | 'phase',
-    { status, phase, ...range }: RunSelection,
-  ): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun }> {
-    const where = (status && { status }) ?? (phase && LABELS_OF_PHASE[phase]);
-    for await (const one of this.#queries.runs(shown, { ...range, where }))
-      if (phase === undefined || phaseOf(one.run) === phase) yield one;
-  }
-
-  /** @param usual  the statuses that it looks at, unless the selection has a status or a phase */
-  async #commandAll(
-    type: string,
-    which: RunSelection & CancelOptions & RetryRunOptions,
-    usual: readonly string[],
-  ): Promise<number> {
-    const { undo, version } = which;
-    const ends = await this.#runtime.catchUp(this.#pipeline);
-    const commands: (readonly [key: string, Conditions])[] = [];
-    let count = 0;
-    const flush = async (): Promise<void> => {
-      const send = ([key, conditions]: (typeof commands)[number]) =>
-        this.#queries.request(key, type, { ...conditions, undo, version, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
-      count += (await Promise.all(commands.splice(0).map(send))).filter(Boolean).length;
-    };
-    for await (const command of this.#commandsFor(type, which, usual))
-      if (commands.push(command) === COMMANDS_AT_ONCE) await flush();
-    await flush();
-    return count;
-  }
-
-  /** The selected keys. Each run checks its conditions again when it gets the command. */
-  async *#commandsFor(
-    type: string,
-    { prefix, status, phase, keepRunning }: RunSelection & CancelOptions,
-    usual: readonly string[],
-  ): AsyncIterable<readonly [key: string, Conditions]> {
-    if (phase !== undefined) {
-      for await (const { key, run } of this.#select('phase', { prefix, status, phase }))
-        yield [key, { status: run.status, keepRunning: keepRunning || (phase !== 'running' && phase !== 'held') }];
-      return;
-    }
-    // Unless you name their status, runs that have given up on purpose are not retried.
-    const labels = type === COMMANDS.retry && status === undefined && { problem: true };
-    for (const one of status === undefined ? usual : [status]) {
-      const keys = this.#runtime.states(this.#pipeline, { prefix, where: { status: one, ...labels }, raw: true });
-      for await (const { key } of keys) yield [key, { status, keepRunning }];
-    }
-  }
 }
 
 /** As numbers, attributes have only 32 bits. So the delay and the attempts travel as strings. */
@@ -349,12 +302,6 @@ function attributesOf({ priority, delayMs, attempts, ifOpen }: StartOptions): Re
   if (attempts !== undefined) attributes.workflowattempts = String(attempts);
   if (ifOpen !== undefined) attributes.workflowifopen = ifOpen;
   return attributes;
-}
-
-function phaseOf({ status, phase }: WorkflowRun): RunPhase {
-  if (phase !== undefined) return phase;
-  if (status !== 'running' && status !== 'not-started') return status;
-  throw new RangeError("the worker's release does not know the phases of open runs: select them by status");
 }
 
 /** `stream` may be passed to `map`, which gives it an index. An older worker refuses `holds` even if it is false. */

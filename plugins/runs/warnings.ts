@@ -24,7 +24,10 @@ export function warningsOf(
   const warned = new Map<string, { readonly atMs: number; more: number }>();
   return (key, kind, text, error) => {
     const last = warned.get(kind);
-    if (last !== undefined && clock.elapsedMs() - last.atMs < WARN_EVERY_MS) return void last.more++;
+    if (last !== undefined && clock.elapsedMs() - last.atMs < WARN_EVERY_MS) {
+      last.more += 1;
+      return;
+    }
     if (warned.size >= WARN_KINDS_MAX) warned.clear();
     warned.set(kind, { atMs: clock.elapsedMs(), more: 0 });
     const more = last?.more ? ` (and ${last.more} more like this)` : '';

@@ -18,6 +18,7 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import { skipped } from '../runs/attempts.ts';
+import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { WithGet } from '../runs/context.ts';
 import { isOwned } from '../runs/owner.ts';
@@ -46,7 +47,7 @@ import { type CachedRun, RunCache } from './replay/cache.ts';
 import type { Workflow } from './replay/replay.ts';
 import { Step } from './steps/step.ts';
 import { isHead, type RunHead } from './stored/head.ts';
-import { BrokenInvariant, watchInvariants } from './stored/invariants.ts';
+import { watchInvariants } from './stored/invariants.ts';
 import { rowOf, rulesOf } from './stored/phases.ts';
 import type { StoredStep, TaskData } from './stored/records.ts';
 import type { Run } from './stored/run.ts';

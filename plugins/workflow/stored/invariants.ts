@@ -1,7 +1,6 @@
-/** What is true of a run after each turn. */
+/** What is true of a run after each turn. A turn that would break one of these rules commits nothing, and the run is held. */
 
-import { appendFileSync } from 'node:fs';
-import { UsageError } from '../../runs/errors.ts';
+import { brokenInvariant } from '../../runs/broken-invariant.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import type { RunHead } from './head.ts';
 
@@ -23,21 +22,10 @@ const INVARIANTS: Readonly<Record<string, (run: CheckedRun) => boolean>> = {
 };
 const CHECKS = Object.entries(INVARIANTS);
 
-/** The turn commits nothing, and `onFailure` holds the run. */
-export class BrokenInvariant extends UsageError {}
-
 /** Call it at the start of a turn, because a repair may have broken some. @returns the check for the turn's end */
 export function watchInvariants(run: CheckedRun): () => void {
   const kept = CHECKS.filter(([, holds]) => holds(run));
   return () => {
     for (const [rule, holds] of kept) if (!holds(run)) throw brokenInvariant(rule);
   };
-}
-
-export function brokenInvariant(rule: string): BrokenInvariant {
-  const error = new BrokenInvariant(`a bug in Threadkeeper would break the rule "${rule}": please report it`);
-  // The project's tests fail on it, as on the runtime's invariants: see runtime/kit/test-checks.ts.
-  const file = process.env.TK_TEST_VIOLATIONS_FILE;
-  if (file !== undefined) appendFileSync(file, `${JSON.stringify(error.stack)}\n`);
-  return error;
 }

@@ -8,11 +8,11 @@
  * phases.ts decides which input leads to which transition. The functions here know which fields belong together.
  */
 
+import { brokenInvariant } from '../../runs/broken-invariant.ts';
 import type { Askers } from '../../runs/callers.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { hasEnded, type WorkflowRun } from '../../runs/run-state.ts';
 import { emptyHead, type RunHead, type Stuck } from './head.ts';
-import { brokenInvariant } from './invariants.ts';
 import { type Phase, phaseOf } from './phases.ts';
 import type { NewStart } from './records.ts';
 

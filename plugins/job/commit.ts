@@ -1,0 +1,59 @@
+/** Turns a finished turn into the handler's result: the record, its labels, timers and entries, and the replies that are due. */
+
+import type { TypedResult } from '../../core/hooks/index.ts';
+import { traceAndPriorityOf } from '../runs/attempts.ts';
+import type { RunOutcome } from '../runs/commands.ts';
+import { dropOutcomes, keepOutcome, OUTCOME_KEEP_MS } from '../runs/outcomes.ts';
+import { moveLargeValues } from './large-values.ts';
+import { tellParent } from './parent.ts';
+import { type Loaded, labelsOf, timersOf } from './record.ts';
+import { answerAskers, outcomeOfJob, repliesToCallers } from './replies.ts';
+import { storedOf } from './stored.ts';
+import type { Turn } from './turn.ts';
+
+export const FORGOTTEN = {
+  state: null,
+  entries: null,
+  labels: null,
+  timers: { continue: null, forget: null, expire: null },
+};
+
+type Commit = { -readonly [Name in keyof TypedResult]: TypedResult[Name] } & { stream?: null };
+
+export function commitOf(turn: Turn, loaded: Loaded, key: string): TypedResult {
+  const { record, replies, tasks } = turn;
+  const { job } = record;
+  if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
+
+  tellParent(turn, loaded.record?.job);
+  for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
+  // Read the result first, because a large one is about to leave the record.
+  const result = job?.result?.value;
+  const entries = { ...moveLargeValues(record, loaded), ...updateOutcomes(turn) };
+  answerAskers(turn, result);
+
+  const timers = timersOf(record, turn.rules.keepMs);
+  if (turn.voidsRetry) timers.retry = null;
+  const commit: Commit = {
+    state: storedOf(record, key),
+    labels: labelsOf(record),
+    timers,
+    ...traceAndPriorityOf(job?.start.event),
+  };
+  if (turn.clearsStream) commit.stream = null;
+  if (Object.keys(entries).length > 0) commit.entries = entries;
+  if (Object.keys(tasks).length > 0) commit.tasks = tasks;
+  if (replies.length > 0) commit.replies = replies;
+  return commit;
+}
+
+/** Keeps the outcome of a job that this turn has replaced, and drops expired ones. @returns the entries that change */
+function updateOutcomes({ record, replaced, nowMs }: Turn): Readonly<Record<string, RunOutcome | null>> {
+  const isRecent = replaced !== undefined && nowMs - (replaced.endedAtMs ?? 0) < OUTCOME_KEEP_MS;
+  if (!isRecent && record.kept === undefined) return {};
+  const { kept, entries } = isRecent
+    ? keepOutcome(record.kept, { ...outcomeOfJob(replaced), entry: undefined }, nowMs)
+    : dropOutcomes(record.kept ?? [], nowMs);
+  record.kept = kept;
+  return entries;
+}

@@ -1,0 +1,90 @@
+/** Finds the runs that a selection matches, and sends each of them a cancel or a retry. */
+
+import type { CancelOptions, RetryRunOptions, RunSelection } from './arguments.ts';
+import { COMMANDS, type Conditions } from './commands.ts';
+import { LABELS_OF_PHASE } from './counts.ts';
+import type { RunQueries } from './run-queries.ts';
+import type { RunPhase, WorkflowRun } from './run-state.ts';
+
+const COMMANDS_AT_ONCE = 200;
+const COMMAND_TIMEOUT_MS = 3_600_000;
+
+type Selected = readonly [key: string, Conditions];
+
+export async function* select(
+  queries: RunQueries,
+  shown: 'run' | 'phase',
+  { status, phase, ...range }: RunSelection,
+): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun }> {
+  for await (const one of queries.runs(shown, { ...range, where: labelsOf({ status, phase }) })) {
+    if (phase === undefined || phaseOf(one.run) === phase) yield one;
+  }
+}
+
+function labelsOf({ status, phase }: RunSelection): object | undefined {
+  if (status !== undefined) return { status };
+  return phase === undefined ? undefined : LABELS_OF_PHASE[phase];
+}
+
+export function phaseOf({ status, phase }: WorkflowRun): RunPhase {
+  if (phase !== undefined) return phase;
+  if (status !== 'running' && status !== 'not-started') return status;
+  throw new RangeError("the worker's release does not know the phases of open runs: select them by status");
+}
+
+/**
+ * Each run checks the selection's conditions again when it gets the command.
+ * @param usual  the statuses to look at, unless the selection has a status or a phase
+ * @returns how many runs have acted
+ */
+export async function commandAll(
+  queries: RunQueries,
+  type: string,
+  which: RunSelection & CancelOptions & RetryRunOptions,
+  usual: readonly string[],
+): Promise<number> {
+  const { undo, version } = which;
+  const ends = await queries.runtime.catchUp(queries.pipeline);
+  const selected = which.phase === undefined ? byStatus(queries, type, which, usual) : byPhase(queries, which);
+  const send = ([key, conditions]: Selected) =>
+    queries.request(key, type, { ...conditions, undo, version, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
+  let count = 0;
+  for await (const batch of inBatches(selected)) {
+    const replies = await Promise.all(batch.map(send));
+    count += replies.filter(Boolean).length;
+  }
+  return count;
+}
+
+async function* inBatches(selected: AsyncIterable<Selected>): AsyncIterable<readonly Selected[]> {
+  const batch: Selected[] = [];
+  for await (const one of selected) {
+    batch.push(one);
+    if (batch.length === COMMANDS_AT_ONCE) yield batch.splice(0);
+  }
+  yield batch;
+}
+
+async function* byPhase(queries: RunQueries, which: RunSelection & CancelOptions): AsyncIterable<Selected> {
+  const { prefix, status, phase } = which;
+  // A run that was selected as waiting may have begun by the time that its command arrives.
+  const keepRunning = which.keepRunning || (phase !== 'running' && phase !== 'held');
+  for await (const { key, run } of select(queries, 'phase', { prefix, status, phase }))
+    yield [key, { status: run.status, keepRunning }];
+}
+
+async function* byStatus(
+  { runtime, pipeline }: RunQueries,
+  type: string,
+  { prefix, status, keepRunning }: RunSelection & CancelOptions,
+  usual: readonly string[],
+): AsyncIterable<Selected> {
+  // Unless you name their status, runs that have given up on purpose are not retried.
+  const needsProblem = type === COMMANDS.retry && status === undefined;
+  const statuses = status === undefined ? usual : [status];
+  for (const one of statuses) {
+    const where = needsProblem ? { status: one, problem: true } : { status: one };
+    for await (const { key } of runtime.states(pipeline, { prefix, where, raw: true }))
+      yield [key, { status, keepRunning }];
+  }
+}
