@@ -1,0 +1,108 @@
+// timeout: 1200s
+/**
+ * A web process of the last release with this worker, and the reverse. It builds that release from the repository's history, unless
+ * `LAST_RELEASE` names a built checkout. faults/jobs-upgrade and faults/workflows-upgrade open that release's data.
+ */
+
+import { execFileSync } from 'node:child_process';
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { collect } from '../support/collect.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { appOf } from './last-release-app.ts';
+
+const t = suite('soak/last-release', { timeoutMs: 400_000 });
+const COMMIT = '8b0faf1a';
+const main = join(import.meta.dirname, 'last-release-app.js');
+const checkout = makeTemporaryDirectory('last-release');
+const ROOTS = { new: join(import.meta.dirname, '../../..'), old: process.env.LAST_RELEASE ?? checkout.path };
+
+type Web = Awaited<ReturnType<typeof appOf>>;
+const cleanUps: (() => unknown)[] = [];
+
+t.before(() => {
+  if (ROOTS.old !== checkout.path) return;
+  const parts = ['core', 'runtime', 'plugins', 'package.json', 'tsconfig.json'];
+  const input = execFileSync('git', ['archive', COMMIT, ...parts], { cwd: ROOTS.new, maxBuffer: 1 << 28 });
+  execFileSync('tar', ['-x'], { cwd: ROOTS.old, input });
+  symlinkSync(join(ROOTS.new, 'node_modules'), join(ROOTS.old, 'node_modules'));
+  execFileSync('npm', ['run', '--silent', 'build', '--', '--noCheck'], { cwd: ROOTS.old });
+});
+t.after(() => checkout.remove());
+t.after.each(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+});
+
+async function useEveryCall({ jobs, flows }: Web, prefix: string): Promise<void> {
+  const key = `${prefix}done`;
+  await jobs.start({ to: 'ada' }, { key });
+  assert.equal(await jobs.result(key), { to: 'ada' });
+  assert.is((await jobs.get(key))?.event?.partitionkey, key);
+  assert.match(await jobs.streamResponse(key, new Request('http://localhost/')).text(), '"old"');
+  await jobs.start('throws', { key: `${prefix}failed`, attempts: 1 });
+  await assert.rejects(jobs.result(`${prefix}failed`), /is failed: down/);
+  await jobs.pause();
+  assert.is(await jobs.retry({ prefix }), 1);
+  assert.is(await jobs.cancel({ prefix }), 1);
+  await jobs.resume();
+  assert.equal(
+    (await collect(jobs.list({ prefix }))).map(({ run }) => run.phase),
+    ['done', 'cancelled'],
+  );
+  assert.ok((await jobs.counts()).cancelled > 0);
+  await flows.start(null, { key: `waiting-${prefix}` });
+  await flows.send(`waiting-${prefix}`, 'approved', 'ada');
+  assert.is(await flows.result(`waiting-${prefix}`), 'ada');
+}
+
+for (const [webAge, workerAge] of [
+  ['old', 'new'],
+  ['new', 'old'],
+] as const)
+  t(`the ${webAge} web process works with the ${workerAge} worker, also after a kill`, async () => {
+    const { path: cwd, remove } = makeTemporaryDirectory('mixed');
+    cleanUps.push(remove);
+    const [port] = await findFreePorts(1);
+    const launch = async (): Promise<ThreadkeeperProcess> => {
+      const worker = new ThreadkeeperProcess([ROOTS[workerAge], String(port)], { cwd, main });
+      cleanUps.push(() => worker.kill9());
+      await eventually(() => worker.stdout.includes('working'), { withinMs: 120_000 }).catch(() =>
+        assert.unreachable(worker.stderr),
+      );
+      return worker;
+    };
+    const connect = async (options: object): Promise<Web> => {
+      const web = await appOf(ROOTS[webAge], {
+        env: {},
+        signals: false,
+        log: (_, text) => console.log(text),
+        ...options,
+      });
+      cleanUps.push(() => web.app.stop());
+      return web;
+    };
+    const worker = await launch();
+    const guest = await connect({ cwd, pipelines: false });
+    const remote = await connect({
+      cwd: join(cwd, 'web'),
+      remote: { url: `http://127.0.0.1:${port}`, password: 'secret' },
+    });
+    await useEveryCall(guest, 'guest/');
+    await useEveryCall(remote, 'remote/');
+
+    await guest.flows.start(null, { key: 'waiting' });
+    await worker.kill9();
+    // Only the new release can store a start in the other's data while the worker is down.
+    if (webAge === 'new') for (const data of [1, 2]) await guest.jobs.start(data, { key: 'meanwhile', id: 'once' });
+    await launch();
+    if (webAge === 'new') assert.is(await guest.jobs.result('meanwhile', { id: 'once' }), 1);
+    await guest.flows.send('waiting', 'approved', 'later');
+    assert.is(await remote.flows.result('waiting'), 'later');
+    await useEveryCall(guest, 'later/');
+  });
+
+t.run();
