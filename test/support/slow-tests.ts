@@ -89,4 +89,5 @@ export const SLOW: readonly string[] = [
   'unit/runtime/events/store/ordered-store',
   'simulation/shared-pipeline',
   'world/more-seeds',
+  'world/splits',
 ];

@@ -32,6 +32,8 @@ export interface Mix {
   readonly kinds: readonly string[];
   /** For settings such as partitions and concurrency: use `new Prng(mix.settings)`. Shrinking keeps it. */
   readonly settings: number;
+  /** How many worker threads each handler has. Default 0: it runs on the main thread. */
+  readonly threads?: number;
 }
 
 export interface Step {
@@ -75,6 +77,14 @@ export interface Library {
   readonly threadkeeper: typeof import('../../runtime/app/index.ts');
   readonly plugin: typeof import('../../core/hooks/index.ts');
   readonly workflow: typeof import('../../plugins/workflow/index.ts');
+}
+
+export function libraryOf(thread: Thread): Library {
+  return {
+    threadkeeper: thread.load('runtime/app/index.js'),
+    plugin: thread.load('core/hooks/index.js'),
+    workflow: thread.load('plugins/workflow/index.js'),
+  };
 }
 
 /** What is deployed. */

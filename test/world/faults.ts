@@ -110,7 +110,8 @@ export const FAULTS: StepKinds = {
       const own = serviceOf(world, service);
       return ambush(world, own.computer, atStep, async () => {
         const main = own.running?.host.thread;
-        const victim = main?.workers[downMs % main.workers.length];
+        const workers = main?.workers.filter(({ isPooled }) => !isPooled) ?? [];
+        const victim = workers[downMs % workers.length];
         if (victim === undefined) return;
         const end = world.auditor.strike('replica-crash', (thread) => thread === main);
         victim.kill();

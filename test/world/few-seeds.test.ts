@@ -12,14 +12,24 @@ const DEAR = ['move', 'backlog', 'continuous-backup'];
 
 function isCheapWithFault({ mix, steps }: Story): boolean {
   const hasFault = steps.some(({ kind }) => kindOf(kind).type === 'fault');
-  return mix.site === 'log' && steps.length <= 30 && hasFault && !steps.some(({ kind }) => DEAR.includes(kind));
+  return (
+    mix.site === 'log' &&
+    !mix.threads &&
+    steps.length <= 30 &&
+    hasFault &&
+    !steps.some(({ kind }) => DEAR.includes(kind))
+  );
 }
 
 // A new kind of step shifts every story, so fixed seeds would not stay cheap.
 const [first, second] = Array.from({ length: 500 }, (_, at) => storyOf(at + 1)).filter(isCheapWithFault);
 
-t('the app keeps its promises on the event log', () => expectToPass(`--seed=${first?.seed}`));
+t('the app keeps its promises on the event log', async () => {
+  await expectToPass(`--seed=${first?.seed}`);
+});
 
-t('a seed replays alike', () => expectToPass(`--seed=${second?.seed}`, '--twice'));
+t('a seed replays alike', async () => {
+  await expectToPass(`--seed=${second?.seed}`, '--twice');
+});
 
 t.run();

@@ -24,6 +24,8 @@ export interface Result {
   readonly digest: string;
   /** The operations and faults that have overlapped, as `pairOf` names them. */
   readonly pairs: ReadonlySet<string>;
+  /** The kinds of steps that have found something to do. */
+  readonly kinds: ReadonlySet<string>;
   /** Absent if the story has failed. */
   readonly leniency?: Leniency | undefined;
   readonly worldMs: number;
@@ -44,6 +46,7 @@ class Play {
   readonly #transcript = createHash('sha1');
   readonly #open = new Set<Step>();
   readonly #pairs = new Set<string>();
+  readonly #kinds = new Set<string>();
   #leniency: Leniency | undefined;
   /** Undefined until it is over. */
   #failure: Violation | null | undefined;
@@ -65,7 +68,15 @@ class Play {
       return this.#failure !== undefined;
     }, this.#fail);
     const [failure, digest] = [this.#failure ?? null, this.#transcript.digest('base64')];
-    return { failure, digest, pairs: this.#pairs, leniency: this.#leniency, worldMs: clock.nowMs, tasks: clock.tasks };
+    return {
+      failure,
+      digest,
+      pairs: this.#pairs,
+      kinds: this.#kinds,
+      leniency: this.#leniency,
+      worldMs: clock.nowMs,
+      tasks: clock.tasks,
+    };
   }
 
   async #play(): Promise<void> {
@@ -122,13 +133,14 @@ class Play {
     this.#note(`${step.kind} ${JSON.stringify(step.args)}`);
     this.#open.add(step);
     // A step that is over at once has found nothing to do.
-    if (type !== 'work') this.#clock.later(0, () => this.#notePairs());
+    this.#clock.later(0, () => this.#noteReached());
     await play(step.args, world);
     this.#open.delete(step);
     if (type !== 'work') this.#note(`${step.kind} is over`);
   }
 
-  #notePairs(): void {
+  #noteReached(): void {
+    for (const { kind } of this.#open) this.#kinds.add(kind);
     const open = (type: string) => [...this.#open].filter(({ kind }) => kindOf(kind).type === type);
     for (const operation of open('operation'))
       for (const fault of open('fault')) this.#pairs.add(pairOf(operation.kind, fault.kind));

@@ -38,7 +38,7 @@ export class Player {
       await this.close();
       const rule = 'the world gets stuck';
       const failure = { rule, message: `${rule}: ${error}. Its last lines:\n${lines.join('\n')}` };
-      return { failure, digest: '', pairs: new Set(), worldMs: 0, tasks: 0 };
+      return { failure, digest: '', pairs: new Set(), kinds: new Set(), worldMs: 0, tasks: 0 };
     } finally {
       if (++this.#plays % PLAYS_PER_THREAD === 0) await this.close();
     }

@@ -17,6 +17,7 @@ One story:
 
 Many seeds:
   --from N       the first seed. Default 1
+  --seeds 3,7,8  play these seeds
   --count N      end after N seeds
   --seconds N    begin no seed after N seconds. Without this and --count, it runs until a seed fails
   --site NAME    skip the seeds of other sites: ${Object.keys(SITES).join(', ')}
@@ -31,24 +32,28 @@ const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
 const { values } = parseArgs({
   options: {
     ...{ seed: text, story: text, steps: text, save: text, from: text, count: text, seconds: text, site: text },
-    ...{ shrink: text, trace: flag, 'go-on': flag, twice: flag, help: flag },
+    ...{ seeds: text, shrink: text, trace: flag, 'go-on': flag, twice: flag, help: flag },
   },
 });
 const { site, trace, twice, 'go-on': goesOn } = values;
 const isOne = values.seed !== undefined || values.story !== undefined;
 const from = Number(values.seed ?? values.from ?? 1);
 const [count, seconds] = [Number(values.count ?? Infinity), Number(values.seconds ?? Infinity)];
-const steps = values.steps?.split(',').filter(Boolean).map(Number);
+const [steps, seeds] = [values.steps, values.seeds].map((list) => list?.split(',').filter(Boolean).map(Number));
 // The indexes of a shrunken part would not be those of the whole story.
 const playsMax = steps === undefined ? Number(values.shrink ?? (isOne || goesOn ? 0 : 100)) : 0;
 const isSiteKnown = site === undefined || site in SITES;
-if (values.help || !isSiteKnown || [from, count, seconds, playsMax, ...(steps ?? [])].some(Number.isNaN)) {
+if (
+  values.help ||
+  !isSiteKnown ||
+  [from, count, seconds, playsMax, ...(steps ?? []), ...(seeds ?? [])].some(Number.isNaN)
+) {
   console.log(HELP);
   process.exit(values.help ? 0 : 2);
 }
 
 const runner = new Runner({ playsMax, trace, twice });
-const hasPassed = await (isOne ? runOne(values.story) : runner.runMany({ from, count, seconds, site, goesOn }));
+const hasPassed = await (isOne ? runOne(values.story) : runner.runMany({ from, seeds, count, seconds, site, goesOn }));
 process.exitCode = hasPassed ? 0 : 1;
 
 function runOne(file: string | undefined): Promise<boolean> {

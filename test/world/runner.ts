@@ -9,7 +9,7 @@ import { pairOf } from './play.ts';
 import { Player } from './player.ts';
 import { shrink } from './shrink.ts';
 import { kindsAt, partOf, storyOf } from './story.ts';
-import { SITES } from './tables.ts';
+import { SITES, STEP_KINDS } from './tables.ts';
 
 const COMMAND = `node ${relative('.', fileURLToPath(new URL('./run.js', import.meta.url)))}`;
 const PROGRESS_MS = 60_000;
@@ -24,6 +24,8 @@ export interface RunnerOptions {
 
 export interface Range {
   readonly from: number;
+  /** In place of those that begin at `from`. */
+  readonly seeds?: readonly number[] | undefined;
   readonly count?: number;
   readonly seconds?: number;
   readonly site?: string | undefined;
@@ -57,7 +59,7 @@ export class Runner {
   }
 
   /** Ctrl-C ends the process, after the summary. @returns whether all have passed */
-  async runMany({ from, count = Infinity, seconds = Infinity, site, goesOn }: Range): Promise<boolean> {
+  async runMany({ from, seeds, count = Infinity, seconds = Infinity, site, goesOn }: Range): Promise<boolean> {
     const [totals, endMs] = [this.#totals, Date.now() + 1000 * seconds];
     const interrupt = (signal: NodeJS.Signals): void => {
       this.#printSummary(site);
@@ -65,7 +67,8 @@ export class Runner {
     };
     process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
     const progress = setInterval(() => this.#printTotals(), PROGRESS_MS);
-    for (let seed = from; totals.seeds < count && Date.now() < endMs && (totals.failed === 0 || goesOn); seed++) {
+    for (const seed of seeds ?? numbersFrom(from)) {
+      if (totals.seeds >= count || Date.now() >= endMs || (totals.failed > 0 && !goesOn)) break;
       const story = storyOf(seed);
       if (site === undefined || story.mix.site === site) await this.#play(story, `--seed ${seed}`);
     }
@@ -78,13 +81,13 @@ export class Runner {
 
   async #play(story: Story, flags: string): Promise<void> {
     const [{ trace, twice }, totals, { seed }] = [this.#options, this.#totals, story];
-    const { failure, digest, pairs, leniency, worldMs, tasks } = await this.#player.play(
+    const { failure, digest, pairs, kinds, leniency, worldMs, tasks } = await this.#player.play(
       story,
       trace ? console.log : undefined,
     );
     const differs = twice && (await this.#player.play(story)).digest !== digest;
     const cause = differs ? 'a second play differs' : failure?.rule;
-    for (const pair of pairs) this.#reached.add(pair);
+    for (const name of [...kinds, ...pairs]) this.#reached.add(name);
     if (leniency !== undefined) this.#leniencies.push(leniency);
     if (totals.seeds++ === 0) totals.first = seed;
     totals.last = seed;
@@ -125,10 +128,16 @@ export class Runner {
     for (const [cause, seeds] of this.#seedsByCause)
       console.log(`  ${seeds.length} × ${cause}: ${seeds.slice(0, SEEDS_SHOWN).join(' ')}`);
     console.log(describeLeniency(this.#leniencies).join('\n'));
+    const unreached = Object.keys(STEP_KINDS).filter((kind) => !this.#reached.has(kind));
+    console.log(`Steps that no seed has reached: ${unreached.join(', ') || 'none'}`);
     const lines = missingPairs(site === undefined ? Object.keys(SITES) : [site], this.#reached);
     console.log(`Pairs of operation and fault that no seed has reached:${lines.length === 0 ? ' none' : ''}`);
     for (const line of lines) console.log(`  ${line}`);
   }
+}
+
+function* numbersFrom(first: number): Iterable<number> {
+  for (let number = first; ; number += 1) yield number;
 }
 
 /** A line for each operation, with the faults that it has not met. */

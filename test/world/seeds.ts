@@ -6,12 +6,16 @@ import { assert } from '../support/suite.ts';
 
 const RUNNER = fileURLToPath(new URL('./run.js', import.meta.url));
 
-/** @param args  those of run.ts */
-export async function expectToPass(...args: readonly string[]): Promise<void> {
-  const failure = await new Promise<string | null>((resolve) => {
+/**
+ * @param args  those of run.ts
+ * @returns what it has printed
+ */
+export async function expectToPass(...args: readonly string[]): Promise<string> {
+  const { error, output } = await new Promise<{ error: Error | null; output: string }>((resolve) => {
     execFile(process.execPath, [RUNNER, '--shrink=0', ...args], (error, stdout, stderr) =>
-      resolve(error && `${stdout}${stderr}`),
+      resolve({ error, output: `${stdout}${stderr}` }),
     );
   });
-  if (failure !== null) assert.unreachable(failure);
+  if (error !== null) assert.unreachable(output);
+  return output;
 }

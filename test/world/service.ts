@@ -1,6 +1,16 @@
 /** Runs the app in one process after another, as a service manager does. */
 
-import type { Auditor, Host, Library, Outcome, Program, Running, Service, Site, World } from './contracts.ts';
+import {
+  type Auditor,
+  type Host,
+  libraryOf,
+  type Outcome,
+  type Program,
+  type Running,
+  type Service,
+  type Site,
+  type World,
+} from './contracts.ts';
 import type { Computer, Thread } from './machine/contracts.ts';
 
 /** A process that has ended by itself, or could not start, is started again after this time. */
@@ -154,12 +164,4 @@ export class AppService implements Service {
 
 function nameOf({ computer, pid }: Thread): string {
   return `${computer.name}/${pid}`;
-}
-
-function libraryOf(thread: Thread): Library {
-  return {
-    threadkeeper: thread.load('runtime/app/index.js'),
-    plugin: thread.load('core/hooks/index.js'),
-    workflow: thread.load('plugins/workflow/index.js'),
-  };
 }

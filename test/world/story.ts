@@ -12,6 +12,8 @@ import { SITES, STEP_KINDS } from './tables.ts';
 const STEPS = { min: 20, max: 120, maxOnKafka: 60 };
 /** The usual waits of the app's timers, delays and schedule. What follows such a lull meets the work that comes due. */
 const LULLS_MS = [3000, 8000, 12_000, 15_000, 20_000, 20_000];
+/** Each thread loads the product anew, so most seeds have none. */
+const THREADS = [0, 0, 0, 0, 0, 0, 1, 2];
 /** How often long work begins just before a step. */
 const AMID_WORK = { work: 0, operation: 0.1, fault: 0.5 };
 
@@ -38,7 +40,8 @@ export function storyOf(seed: number): Story {
   let work = some('work');
   // Reads alone would need no pipeline.
   while (pipelinesOf({ site, kinds: work, settings: 0 }).length === 0) work = some('work');
-  const mix: Mix = { site, kinds: [...work, ...some('operation'), ...some('fault')], settings: chance.next() };
+  const kinds = [...work, ...some('operation'), ...some('fault')];
+  const mix: Mix = { site, kinds, settings: chance.next(), threads: chance.pick(THREADS) };
   return { seed, mix, steps: pickSteps(chance, mix) };
 }
 

@@ -10,11 +10,13 @@ import { KAFKA_SITE } from './sites/kafka.ts';
 import { LOG_SITE } from './sites/log.ts';
 import { OUTAGES_OF_BACKENDS } from './sites/outages.ts';
 import { WORK } from './work/index.ts';
+import { SPLITS } from './work/splits.ts';
 
 export { createAuditor } from './work/index.ts';
 
 export const STEP_KINDS: StepKinds = {
   ...WORK,
+  ...SPLITS,
   ...RELEASES,
   ...DATA_OPERATIONS,
   ...BACKUPS,

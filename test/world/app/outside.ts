@@ -23,6 +23,8 @@ export interface Caller extends Pick<Attempt, 'pipeline' | 'key' | 'part' | 'ite
   readonly token?: string;
   /** The work writes its progress to it. */
   readonly stream?: Stream | undefined;
+  /** The work begins with this. */
+  prepare?(): Promise<void>;
 }
 
 /** Does a piece of work. */
@@ -68,7 +70,7 @@ export class Outside {
   /** The ids of the work that has met a lasting mishap, and whether that was repaired since. */
   readonly #repairs = new Map<string, boolean>();
   #isAllRepaired = false;
-  #processes = 0;
+  readonly #onBegun = new Map<string, () => void>();
 
   constructor(stamp: () => number, note: (text: string) => void) {
     this.#stamp = stamp;
@@ -84,16 +86,20 @@ export class Outside {
     this.#isAllRepaired = true;
   }
 
-  connect(host: Host): Perform {
-    const process = ++this.#processes;
-    return async (work, { signal, token, stream, ...caller }) => {
+  untilBegun(id: string): Promise<void> {
+    return new Promise((resolve) => this.#onBegun.set(id, resolve));
+  }
+
+  connect(host: Host, process: number): Perform {
+    return async (work, { signal, token, stream, prepare, ...caller }) => {
       const mishap = this.#mishapFor(work, caller.part);
-      const end = this.#begin({ ...caller, id: work.id, token, process, retryAfterMs: mishap?.retryAfterMs });
+      const end = this.#begin(host, { ...caller, id: work.id, token, process, retryAfterMs: mishap?.retryAfterMs });
       const onAbort = (): void => end('aborted');
       const forget = host.thread.onEnd(() => end('killed'));
       signal.addEventListener('abort', onAbort);
       try {
         signal.throwIfAborted();
+        if (prepare !== undefined) await prepare();
         if (stream !== undefined) await this.#writeChunks(host, work, stream);
         else if (work.waitMs > 0) await host.thread.sleep(work.waitMs, signal);
         if (mishap !== undefined) throw await mishap.strike(host, signal);
@@ -129,11 +135,12 @@ export class Outside {
   }
 
   /** @returns a function that notes its end. Only the first call counts */
-  #begin(what: Omit<Attempt, 'began' | 'ended' | 'how'>): (how: Attempt['how']) => void {
+  #begin({ thread }: Host, what: Omit<Attempt, 'began' | 'ended' | 'how'>): (how: Attempt['how']) => void {
     const attempt: Attempt = { ...what, began: this.#stamp(), ended: Infinity, how: 'open' };
     const index = this.attempts.push(attempt) - 1;
     const name = `${what.pipeline} ${what.key}: ${what.part} of ${what.id} in process ${what.process}`;
-    this.#note(`${name} begins`);
+    this.#note(`${name} begins${thread.isPooled ? ' on a worker thread' : ''}`);
+    this.#onBegun.get(what.id)?.();
     return (how) => {
       if (this.attempts[index] !== attempt) return;
       this.attempts[index] = { ...attempt, ended: this.#stamp(), how };

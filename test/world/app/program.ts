@@ -10,10 +10,11 @@ import type { Plugin } from 'threadkeeper/plugin';
 import type { RunPlugin, Runs } from 'threadkeeper/workflow';
 import { Prng } from '../../simulation/prng.ts';
 import type { Result } from '../auditor/history.ts';
-import type { Host, Mix, Program } from '../contracts.ts';
+import { type Host, libraryOf, type Mix, type Program, type Release } from '../contracts.ts';
+import { APP_MODULE } from '../machine/contracts.ts';
 import { defineLedger, defineMirror } from './ledger.ts';
 import type { Perform } from './outside.ts';
-import { defineLabel, defineOrder, defineQueue, defineShipping, defineTick } from './runs.ts';
+import { defineLabel, defineOrder, definePing, defineQueue, defineShipping, defineTick } from './runs.ts';
 
 export const VERSION_MAX = 3;
 
@@ -24,8 +25,13 @@ export interface Parts {
   readonly settings: ReturnType<typeof settingsOf>;
   /** Whether the mix has this kind of step. */
   has(kind: string): boolean;
-  /** A pipeline's current name, and its topic. */
-  named(pipeline: string): { readonly name: string; readonly topic: string };
+  /** A pipeline's current name, its topic, and its threads. */
+  named(pipeline: string): {
+    readonly name: string;
+    readonly topic: string;
+    readonly file?: string;
+    readonly threads?: number;
+  };
 }
 
 interface Row {
@@ -43,6 +49,7 @@ const HANDLERS: Readonly<Record<string, Row>> = {
   mirror: { kinds: [...LEDGER_KINDS, 'workflow', 'child'], define: defineMirror },
   mail: { kinds: ['job', 'backlog'], define: (parts) => defineQueue(parts, 'mail') },
   report: { kinds: ['job'], sinceVersion: 3, define: (parts) => defineQueue(parts, 'report') },
+  ping: { kinds: ['split'], define: definePing },
   tick: { kinds: ['schedule'], define: defineTick },
   order: { kinds: ['workflow', 'child'], define: defineOrder },
   shipping: { kinds: ['child'], define: defineShipping },
@@ -109,21 +116,33 @@ function configOf({ release }: Host, pipelines: readonly string[], settings: Par
   };
 }
 
-export function defineShop(host: Host, mix: Mix, perform: Perform): Shop {
-  const { library, release, log } = host;
-  const nameOf = (pipeline: string): string => release.names[pipeline]?.at(-1) ?? pipeline;
+function nameIn({ names }: Release, pipeline: string): string {
+  return names[pipeline]?.at(-1) ?? pipeline;
+}
+
+/** The exports of the app's file of handlers, on one thread. */
+function defineHandlers(host: Host, mix: Mix, connect: (host: Host) => Perform): Record<string, Plugin> {
+  const { threads = 0 } = mix;
   const parts: Parts = {
     host,
-    perform,
-    settings: settingsOf(mix, release.version),
+    perform: connect(host),
+    settings: settingsOf(mix, host.release.version),
     has: (kind) => mix.kinds.includes(kind),
-    named: (topic) => ({ name: nameOf(topic), topic }),
+    named: (topic) => ({ name: nameIn(host.release, topic), topic, ...(threads > 0 && { file: APP_MODULE, threads }) }),
   };
-  const plugins = new Map(Object.entries(HANDLERS).map(([name, { define }]) => [name, define(parts)]));
+  return Object.fromEntries(Object.entries(HANDLERS).map(([name, { define }]) => [name, define(parts)]));
+}
+
+export function defineShop(host: Host, mix: Mix, connect: (host: Host) => Perform): Shop {
+  const { library, release, log } = host;
+  const plugins = defineHandlers(host, mix, connect);
+  host.thread.defineAppModule((thread) =>
+    defineHandlers({ ...host, thread, library: libraryOf(thread) }, mix, connect),
+  );
   const pipelines = pipelinesOf(mix, release.version);
   const app = library.threadkeeper.defineApp({
-    handlers: pipelines.flatMap((name) => plugins.get(name) ?? []),
-    config: configOf(host, pipelines, parts.settings),
+    handlers: pipelines.flatMap((name) => plugins[name] ?? []),
+    config: configOf(host, pipelines, settingsOf(mix, release.version)),
     ...(host.isWeb && { pipelines: false }),
     signals: false,
     log,
@@ -131,8 +150,8 @@ export function defineShop(host: Host, mix: Mix, perform: Perform): Shop {
   const page = app.page({ base: '/admin', authorize: () => true });
   return {
     app,
-    nameOf,
-    runs: (pipeline) => library.workflow.runsOf(app, plugins.get(pipeline) as RunPlugin<unknown, Result>),
+    nameOf: (pipeline) => nameIn(release, pipeline),
+    runs: (pipeline) => library.workflow.runsOf(app, plugins[pipeline] as RunPlugin<unknown, Result>),
     async ask(name, params) {
       // A `Request` of the platform would read its body in a turn of the real event loop.
       const headers = new Headers({ 'content-type': 'application/json' });

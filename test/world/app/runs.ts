@@ -33,6 +33,29 @@ export function defineQueue({ host, perform, settings, named }: Parts, pipeline:
   });
 }
 
+/** A job that writes at most one chunk or checkpoint, so that it can run in one pass. */
+export type Ping = Work & { readonly saves?: { readonly by: 'write' | 'checkpoint'; readonly afterMs: number } };
+
+export function definePing({ host, perform, settings, named }: Parts) {
+  return host.library.workflow.defineJob({
+    ...named('ping'),
+    concurrency: settings.concurrency,
+    timeoutMs: TIMEOUT_MS,
+    retry: RETRY,
+    async run({ data }, context): Promise<Result> {
+      const { saves, ...work } = data as Ping;
+      const { key, signal, id: token } = context;
+      const prepare = async (): Promise<void> => {
+        if (saves === undefined) return;
+        if (saves.afterMs > 0) await host.thread.sleep(saves.afterMs, signal);
+        await context[saves.by](1);
+      };
+      await perform(work, { pipeline: 'ping', key, part: 'run', signal, token, prepare });
+      return { id: work.id };
+    },
+  });
+}
+
 export function defineTick({ host, perform, named }: Parts) {
   return host.library.workflow.defineJob({
     ...named('tick'),

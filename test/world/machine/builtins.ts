@@ -3,6 +3,7 @@
 import * as asyncHooks from 'node:async_hooks';
 import * as crypto from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { createRequire, isBuiltin } from 'node:module';
 import * as os from 'node:os';
 import { posix } from 'node:path';
 import { Writable } from 'node:stream';
@@ -10,9 +11,11 @@ import { fileURLToPath } from 'node:url';
 import { format } from 'node:util';
 import * as v8 from 'node:v8';
 import type { WorldThread } from './computer.ts';
+import { APP_MODULE } from './contracts.ts';
 import { systemError } from './disk.ts';
 import { filesOf, USER_ID, WORKING_DIRECTORY } from './files.ts';
 import type { Surroundings } from './modules.ts';
+import { piscinaOf } from './pool.ts';
 import { Port } from './ports.ts';
 import { storeEngineOf } from './store-engine.ts';
 import { clocksOf, timersOf } from './timers.ts';
@@ -42,6 +45,7 @@ export function surroundingsOf(thread: WorldThread): Surroundings {
     'node:fs': () => fsOf(thread),
     'node:fs/promises': () => thread.load<{ promises: object }>('node:fs').promises,
     'node:http': () => network.httpOf(thread),
+    'node:module': () => ({ isBuiltin, createRequire: (url: string) => requireOf(thread, url) }),
     'node:net': () => network.netOf(thread),
     'node:os': () => osOf(thread),
     'node:path': () => ({ ...posix, resolve: (...paths: string[]) => posix.resolve(WORKING_DIRECTORY, ...paths) }),
@@ -52,6 +56,7 @@ export function surroundingsOf(thread: WorldThread): Surroundings {
     'node:v8': () => ({ ...v8, getHeapStatistics: () => HEAP, getHeapSpaceStatistics: () => [], default: undefined }),
     'node:worker_threads': () => workerThreadsOf(thread),
     'runtime/events/store/sqlite-engine.js': () => storeEngineOf(thread),
+    [`file://${APP_MODULE}`]: () => thread.process.appModuleOn?.(thread),
   };
   const scope = Object.setPrototypeOf({ ...own }, globalThis);
   return {
@@ -69,6 +74,11 @@ function atomicsOf({ computer }: WorldThread): object {
     throw error;
   };
   return Object.setPrototypeOf({ wait }, Atomics);
+}
+
+function requireOf(thread: WorldThread, url: string): unknown {
+  const real = createRequire(url);
+  return Object.assign((name: string) => (name === 'piscina' ? piscinaOf(thread) : real(name)), real);
 }
 
 const HEAP = { heap_size_limit: 4 * GIB, used_heap_size: 0, total_heap_size: 0, external_memory: 0 };
@@ -177,6 +187,8 @@ function workerThreadsOf(thread: WorldThread): object {
     resourceLimits: {},
     getEnvironmentData: (key: unknown) => environment.get(key),
     setEnvironmentData: (key: unknown, value: unknown) => environment.set(key, value),
+    // A simulated thread's last messages arrive before its end does.
+    receiveMessageOnPort: () => undefined,
     MessageChannel: constructorOf(() => Port.pair(thread.computer.parts.clock, thread)),
     Worker: constructorOf((url: URL, { workerData }: { readonly workerData?: unknown }) =>
       thread.startWorker((worker) => beginWorker(worker, url.href), workerData),

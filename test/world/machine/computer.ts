@@ -5,8 +5,8 @@ import { PassThrough } from 'node:stream';
 import { Prng } from '../../simulation/prng.ts';
 import { surroundingsOf } from './builtins.ts';
 import type { WorldClock } from './clock.ts';
-import type { Computer, Thread } from './contracts.ts';
-import { WorldDisk } from './disk.ts';
+import { APP_MODULE, type Computer, type Thread } from './contracts.ts';
+import { File, WorldDisk } from './disk.ts';
 import { WORKING_DIRECTORY } from './files.ts';
 import { loaderOf } from './modules.ts';
 import type { Network } from './network.ts';
@@ -30,6 +30,7 @@ export interface Process {
   readonly pid: number;
   readonly env: Record<string, string>;
   readonly print: (text: string) => void;
+  appModuleOn?: (thread: Thread) => object;
 }
 
 export class WorldComputer implements Computer {
@@ -48,6 +49,7 @@ export class WorldComputer implements Computer {
     this.name = name;
     this.parts = parts;
     for (const path of [WORKING_DIRECTORY, '/world/tmp']) this.disk.makeFolders(path);
+    this.disk.create(File, APP_MODULE, 0o600);
     this.disk.sync();
   }
 
@@ -78,6 +80,7 @@ export class WorldComputer implements Computer {
 interface WorkerParts {
   readonly id: number;
   readonly data: unknown;
+  readonly isPooled: boolean;
 }
 
 export class WorldThread implements Thread, PortOwner {
@@ -112,6 +115,14 @@ export class WorldThread implements Thread, PortOwner {
 
   get pid(): number {
     return this.process.pid;
+  }
+
+  get isPooled(): boolean {
+    return this.asWorker?.isPooled ?? false;
+  }
+
+  defineAppModule(exportsOn: (thread: Thread) => object): void {
+    this.process.appModuleOn = exportsOn;
   }
 
   load<Module>(name: string): Module {
@@ -187,10 +198,10 @@ export class WorldThread implements Thread, PortOwner {
   }
 
   /** @returns what `new Worker` would */
-  startWorker(begin: (thread: WorldThread) => unknown, workerData: unknown): EventEmitter {
+  startWorker(begin: (thread: WorldThread) => unknown, workerData: unknown, { isPooled = false } = {}) {
     const moved: Port[] = [];
     const id = ++this.#workerIds;
-    const thread = new WorldThread(this.computer, this.process, { id, data: copyOf(workerData, moved) });
+    const thread = new WorldThread(this.computer, this.process, { id, isPooled, data: copyOf(workerData, moved) });
     const { port1, port2 } = Port.pair(this.#clock, this, thread);
     for (const port of moved) port.moveTo(thread);
     thread.parentPort = port2;

@@ -2,6 +2,9 @@
 
 import type { Prng } from '../../simulation/prng.ts';
 
+/** The one module of the app that threads can import. Its file is empty: see `Thread.defineAppModule`. */
+export const APP_MODULE = '/world/app/handlers.mjs';
+
 /** The world's time. It moves only when nothing is left to run, and never jumps. */
 export interface Clock {
   /** Since the world began. It has fractions. */
@@ -49,6 +52,10 @@ export interface Thread {
   readonly computer: Computer;
   readonly pid: number;
   readonly isAlive: boolean;
+  /** Whether it belongs to a handler's pool. */
+  readonly isPooled: boolean;
+  /** Says what `APP_MODULE` exports on each thread of this process. */
+  defineAppModule(exportsOn: (thread: Thread) => object): void;
   /** This thread's instance of a module, by its path in `dist` or its name: `runtime/app/index.js`, `node:fs`. */
   load<Module>(name: string): Module;
   /** Like `Clock.later`, but the task never runs once the thread has ended. */

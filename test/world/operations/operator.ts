@@ -30,7 +30,7 @@ export class Operator {
 
 const operators = new WeakMap<World['site'], Operator>();
 
-export function operatorOf({ site }: World): Operator {
+export function operatorOf({ site }: Pick<World, 'site'>): Operator {
   const operator = operators.get(site) ?? new Operator();
   operators.set(site, operator);
   return operator;

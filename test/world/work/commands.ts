@@ -1,6 +1,8 @@
 /** The calls of an operator that several steps make. */
 
-import type { Calls } from '../auditor/history.ts';
+import { acknowledged, type Calls, covers, possible, type Target } from '../auditor/history.ts';
+import { timelinesOf } from '../auditor/timelines.ts';
+import type { Host } from '../contracts.ts';
 import type { Recorder } from './recorder.ts';
 
 export const EVERY_KEY = { key: '', isPrefix: true };
@@ -38,4 +40,30 @@ export async function inPause(
   await recorder.insist(via + 1, { name: 'resume', pipeline, ...EVERY_KEY, given: {} }, ({ app, nameOf }) =>
     app.resume(nameOf(pipeline)),
   );
+}
+
+const DATA_DIRECTORY = '/world/app/data/';
+
+/** The ids that an erase has to remove from every file. A child's key is not its parent's, so only a prefix covers it. */
+function idsUnder({ history }: Recorder, erase: Target): string[] {
+  const timeline = timelinesOf(history).at(-1) ?? history;
+  return [...acknowledged(timeline, 'post'), ...acknowledged(timeline, 'start')]
+    .filter((call) => covers(erase, call) && (erase.isPrefix || !('child' in call.given && call.given.child)))
+    .map(({ given }) => given.id);
+}
+
+function filesWith({ thread }: Host, ids: readonly string[]): string[] {
+  return ids.flatMap((id) => thread.computer.disk.find(id)).filter((path) => path.startsWith(DATA_DIRECTORY));
+}
+
+export function erase(recorder: Recorder, via: number, keys: Omit<Target, 'pipeline'>): Promise<void> {
+  const target = { pipeline: null, ...keys };
+  return recorder.insist(via, { name: 'erase', ...target, given: {} }, async ({ app }, host) => {
+    const [ids, began] = [idsUnder(recorder, target), recorder.world.clock.nowMs];
+    const { left } = await app.erase(keys.isPrefix ? { prefix: keys.key } : keys.key);
+    // A cancel stores the id that its caller gives, also once that event is erased.
+    const named = possible(recorder.history, 'drop').flatMap(({ given, ended }) => (ended > began ? given.id : []));
+    const erased = ids.filter((id) => !named.includes(id));
+    return { left, files: filesWith(host, erased) };
+  });
 }

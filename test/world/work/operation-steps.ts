@@ -1,29 +1,13 @@
 /** The operations that are public calls. Most end with a read, which has to reflect them. */
 
-import { acknowledged, covers, possible, type Target } from '../auditor/history.ts';
-import { timelinesOf } from '../auditor/timelines.ts';
-import type { Host, StepKinds } from '../contracts.ts';
-import { cancelRun, drop, EVERY_KEY, inPause } from './commands.ts';
+import { acknowledged } from '../auditor/history.ts';
+import type { StepKinds } from '../contracts.ts';
+import { cancelRun, drop, EVERY_KEY, erase, inPause } from './commands.ts';
 import { release, retryStuck } from './finish.ts';
 import { callStep, KEYS, pickPipeline, pickRecent, QUEUES, recentKey } from './picks.ts';
-import type { Recorder } from './recorder.ts';
 import { read } from './work-steps.ts';
 
 type GroupSummary = { group: string; partitions: { partition: number; offset: number }[] };
-
-const DATA_DIRECTORY = '/world/app/data/';
-
-/** The ids that an erase has to remove from every file. A child's key is not its parent's, so only a prefix covers it. */
-function idsUnder({ history }: Recorder, erase: Target): string[] {
-  const timeline = timelinesOf(history).at(-1) ?? history;
-  return [...acknowledged(timeline, 'post'), ...acknowledged(timeline, 'start')]
-    .filter((call) => covers(erase, call) && (erase.isPrefix || !('child' in call.given && call.given.child)))
-    .map(({ given }) => given.id);
-}
-
-function filesWith({ thread }: Host, ids: readonly string[]): string[] {
-  return ids.flatMap((id) => thread.computer.disk.find(id)).filter((path) => path.startsWith(DATA_DIRECTORY));
-}
 
 export const OPERATION_STEPS: StepKinds = {
   pause: callStep({
@@ -146,15 +130,7 @@ export const OPERATION_STEPS: StepKinds = {
     }),
     async play({ pipeline, ago, tenant }, recorder, via) {
       const key = recentKey(recorder, pipeline, ago);
-      const target = { pipeline: null, key: tenant ?? key, isPrefix: tenant !== null };
-      await recorder.insist(via, { name: 'erase', ...target, given: {} }, async ({ app }, host) => {
-        const [ids, began] = [idsUnder(recorder, target), recorder.world.clock.nowMs];
-        const { left } = await app.erase(tenant === null ? key : { prefix: tenant });
-        // A cancel stores the id that its caller gives, also once that event is erased.
-        const named = possible(recorder.history, 'drop').flatMap(({ given, ended }) => (ended > began ? given.id : []));
-        const erased = ids.filter((id) => !named.includes(id));
-        return { left, files: filesWith(host, erased) };
-      });
+      await erase(recorder, via, { key: tenant ?? key, isPrefix: tenant !== null });
       await read(recorder, via + 1, pipeline, key);
     },
   }),

@@ -38,7 +38,8 @@ export class Recorder {
   readonly surveys: Survey[] = [];
   /** The highest that a process has had. */
   versionMax = 1;
-  readonly #performs = new WeakMap<Host, Perform>();
+  /** Of each process's main thread, in the order of their numbers. */
+  readonly #hosts: Host[] = [];
   readonly #troubles: Trouble[] = [];
   /** For each fault that lasts: notes a process, if the fault touches it. */
   readonly #strikes = new Set<(running: Running) => void>();
@@ -108,13 +109,12 @@ export class Recorder {
 
   program(host: Host): Shop {
     this.versionMax = Math.max(this.versionMax, host.release.version);
-    return defineShop(host, this.world.mix, this.performIn(host));
+    const process = this.#hosts.push(host);
+    return defineShop(host, this.world.mix, (own) => this.outside.connect(own, process));
   }
 
   performIn(host: Host): Perform {
-    const perform = this.#performs.get(host) ?? this.outside.connect(host);
-    this.#performs.set(host, perform);
-    return perform;
+    return this.outside.connect(host, this.#hosts.indexOf(host) + 1);
   }
 
   strike(kind: Trouble['kind'], touches: (thread: Thread) => boolean): () => void {
@@ -133,7 +133,7 @@ export class Recorder {
   }
 
   #numberOf(running: Running | null): number {
-    return running === null ? 0 : [...this.#lives.keys()].indexOf(running) + 1;
+    return running === null ? 0 : this.#hosts.indexOf(running.host) + 1;
   }
 
   #runningAt(via: number): Running<Shop> | null {

@@ -108,7 +108,7 @@ export function read(recorder: Recorder, via: number, pipeline: string, key: str
 }
 
 /** As a route that waits for the result, while its page asks for the phase. */
-async function awaitResult(recorder: Recorder, via: number, pipeline: string, key: string): Promise<void> {
+export async function awaitResult(recorder: Recorder, via: number, pipeline: string, key: string): Promise<void> {
   const waiting = recorder.call(via, { name: 'result', pipeline, key, given: {} }, async (shop) => {
     const ending = await awaitEnding(shop, pipeline, key, RESULT_MS);
     await read(recorder, via + 1, pipeline, key);
