@@ -366,6 +366,10 @@ const CASES: Record<string, Record<string, Case>> = {
       s.start('a');
       s.get(isBroken ? undefined : runOf('a', 'waiting'));
     },
+    'a repeated start that replaces a later one'(s, isBroken) {
+      for (const id of 'aba') s.start(id);
+      s.call('result', {}, { pipeline: 'mail', value: { type: 'done', result: { id: isBroken ? 'a' : 'b' } } });
+    },
     'the result of an earlier start'(s, isBroken) {
       s.start('a');
       s.start('b', { ifOpen: isBroken ? 'update' : 'ignore' });
@@ -492,9 +496,16 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'a wait gets an event that came in time, and no other': {
+    'a repeated event that counts twice'(s, isBroken) {
+      s.order('a', { approvalMs: 100 });
+      for (const outcome of ['unknown', 'acknowledged'] as const)
+        s.call('approve', { id: 'b' }, { pipeline: 'order', outcome });
+      const result = { id: 'a', isApproved: true, isApprovedTwice: isBroken };
+      s.restWithRuns({ order: runOf('a', 'done', { result }) }, 'acall aemit');
+    },
     'a missed event'(s, isBroken) {
       s.order('a', { approvalMs: 100 });
-      s.call('approve', {}, { pipeline: 'order' });
+      s.call('approve', { id: 'b' }, { pipeline: 'order' });
       s.restWithRuns({ order: runOf('a', 'done', { result: { id: 'a', isApproved: !isBroken } }) }, 'acall aemit');
     },
   },

@@ -14,6 +14,8 @@ import { RETRY, TIMEOUT_MS } from './outside.ts';
 import type { Parts } from './program.ts';
 
 const PICKUP_MS = 2000;
+/** No order gets two approvals, unless a repeated call counts twice. */
+const SECOND_APPROVAL_MS = 2000;
 
 export function defineQueue({ host, perform, settings, named }: Parts, pipeline: 'mail' | 'report') {
   return host.library.workflow.defineJob({
@@ -136,6 +138,7 @@ export function defineOrder(parts: Parts) {
       if (release.version >= 2 && version >= 2) await step('check', action('check'));
       const picked = await pickItems(parts, order, context);
       const isApproved = order.approvalMs !== null && (await isApprovedWithin(order.approvalMs, context));
+      const second = isApproved ? await context.waitFor('approved', { timeoutMs: SECOND_APPROVAL_MS }) : undefined;
       if (order.child !== null)
         await child('ship', children[order.child], order, {
           timeoutMs: order.childTimeoutMs ?? undefined,
@@ -145,7 +148,7 @@ export function defineOrder(parts: Parts) {
       emit('announce', 'mirror', { type: 'announced', partitionkey: key, data: `${order.id}emit` });
       await step('finish', action('finish'));
       if (order.isDeclined) throw new library.plugin.NonRetryableError('declined');
-      return { id: order.id, isApproved, picked };
+      return { id: order.id, isApproved, isApprovedTwice: second !== undefined, picked };
     },
   });
 }

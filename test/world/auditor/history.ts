@@ -67,7 +67,12 @@ export interface Chunk {
   readonly data: unknown;
 }
 
-export type Result = { readonly id: string; readonly isApproved?: boolean; readonly picked?: readonly number[] };
+export type Result = {
+  readonly id: string;
+  readonly isApproved?: boolean;
+  readonly isApprovedTwice?: boolean;
+  readonly picked?: readonly number[];
+};
 
 /** The `concurrency` of an order's `map`. */
 export const PICKERS = 2;
@@ -110,7 +115,7 @@ export interface Calls {
   consume: [Nothing, unknown];
   follow: [Nothing, readonly Chunk[]];
   start: [Work & Partial<Order> & { readonly delayMs?: number; readonly ifOpen?: string }, unknown];
-  approve: [Nothing, unknown];
+  approve: [{ readonly id: string }, unknown];
   cancel: [{ readonly undo: boolean; readonly isSelective: boolean }, unknown];
   retry: [Nothing, unknown];
   get: [Nothing, Run | undefined];

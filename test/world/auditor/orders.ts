@@ -110,6 +110,7 @@ export const ORDER_RULES: Rules = {
       );
       if (isInTime && !result.isApproved) yield `${id} has missed its approval`;
       if (result.isApproved && possible(history, 'approve', start).length === 0) yield `nobody has approved ${id}`;
+      if (result.isApprovedTwice) yield `${id} has got its one approval twice`;
     }
   },
 

@@ -4,13 +4,16 @@
  */
 
 import type { Attempt, Call, History, Span } from './history.ts';
+import { withTriesJoined } from './tries.ts';
 
 /** With `acknowledge` (docs/backups.md). */
 const WAIT_FOR_BACKUP = ['post', 'start', 'cancel', 'retry', 'drop', 'erase', 'pause', 'resume'];
 
 /** One timeline that ends at each restore, and one that ends with the story. */
 export function timelinesOf(history: History): History[] {
-  return [...history.restores.map((restore) => restore.at), Infinity].map((end) => timelineUntil(history, end));
+  return [...history.restores.map((restore) => restore.at), Infinity].map((end) =>
+    withTriesJoined(timelineUntil(history, end)),
+  );
 }
 
 function timelineUntil(history: History, end: number): History {

@@ -8,6 +8,7 @@ import {
   type Failure,
   type History,
   jumpedIn,
+  possible,
   type Span,
   type Survey,
   type Target,
@@ -23,6 +24,7 @@ const EVENTS: readonly (keyof Calls)[] = ['post', 'start', 'approve', 'cancel', 
 /** The next process finishes an erase, and handles a stored retry. */
 const OUTLIVE_A_CRASH: readonly (keyof Calls)[] = ['erase', 'retry'];
 const TRY_EVERY_MS = 1000;
+const TRIES_MAX = 4;
 
 export interface Request<Name extends keyof Calls> extends Target {
   readonly name: Name;
@@ -235,6 +237,36 @@ export class Recorder {
     const detail = call.rejection?.error ?? JSON.stringify(call.value) ?? '';
     this.world.note(`${call.outcome}: ${text} ${'id' in given ? given.id : ''} ${detail}`);
     return call;
+  }
+
+  /**
+   * Makes a call that has an `id`, and repeats it while its outcome is unknown.
+   * @param againAfterMs  repeats it in any case, as a webhook does that has missed its response
+   */
+  async repeat<Name extends keyof Calls>(
+    via: number,
+    request: Request<Name>,
+    act: Act<Calls[Name][1]>,
+    againAfterMs?: number | null,
+  ): Promise<void> {
+    const { clock, mix } = this.world;
+    let call = await this.call(via, request, act);
+    for (let tries = 1; tries < TRIES_MAX; tries += 1) {
+      const isMissed = tries === 1 && typeof againAfterMs === 'number';
+      if (call.outcome !== 'unknown' && !isMissed) return;
+      await clock.sleep(againAfterMs ?? TRY_EVERY_MS);
+      const next = await this.#readyVia(via + tries);
+      // An erase between two tries removes the id too, so both would count.
+      if (mix.kinds.includes('erase') || possible(this.history, 'erase', request).length > 0) return;
+      call = await this.call(next, request, act);
+    }
+  }
+
+  /** As a load balancer does, it prefers a process that is ready. */
+  async #readyVia(via: number): Promise<number> {
+    if (!this.#runningAt(via)?.isReady && this.#runningAt(via + 1)?.isReady) return via + 1;
+    await Promise.race([this.untilReady(via), this.world.clock.sleep(IN_FLIGHT_MS)]);
+    return via;
   }
 
   /** Repeats a call until it resolves, as an operator would, or the step never ends. Its earlier tries are then over too. */

@@ -51,8 +51,8 @@ interface Cause {
 }
 
 function start({ recorder, via, key }: Aim, given: Ping): Promise<unknown> {
-  return recorder.call(via, { name: 'start', pipeline, key, given }, (shop) =>
-    shop.runs(pipeline).start(given, { key }),
+  return recorder.repeat(via, { name: 'start', pipeline, key, given }, (shop) =>
+    shop.runs(pipeline).start(given, { key, id: given.id }),
   );
 }
 

@@ -15,12 +15,24 @@ const WAITS_MS = [0, 0, 0, 0, 5, 5, 40, 40, 400, 400, 3000, 12_000];
 const INSTANT = { waitMs: 0, mishap: 'none' } as const;
 const SLOW = { waitMs: 12_000, mishap: 'none' } as const;
 const BACKING_OFF = { waitMs: 0, mishap: 'much-later' } as const;
-const NEW_JOB = { pipeline: 'mail', hasOwnKey: true, delayMs: 0, ifOpen: 'update', awaitsResult: false } as const;
+const NEW_JOB = {
+  pipeline: 'mail',
+  hasOwnKey: true,
+  delayMs: 0,
+  ifOpen: 'update',
+  againAfterMs: null,
+  awaitsResult: false,
+} as const;
 const RESULT_MS = 45_000;
 const PAGE_ASKS_AFTER_MS = 100;
 
 function pickWork(chance: Prng): { waitMs: number; mishap: Mishap } {
   return { waitMs: chance.pick(WAITS_MS), mishap: chance.chance(0.3) ? chance.pick(MISHAPS) : 'none' };
+}
+
+/** See `Recorder.repeat`. */
+function pickAgain(chance: Prng): number | null {
+  return chance.chance(0.25) ? chance.pick([0, 20, 500, 5000]) : null;
 }
 
 function pickPosting(chance: Prng) {
@@ -54,6 +66,7 @@ function pickOrder(chance: Prng, child: Order['child']) {
     isDeclined: chance.chance(0.25),
     approvalMs: chance.pick([null, null, 1000, 8000]),
     approveAfterMs: chance.pick([null, 0, 900, 5000]),
+    againAfterMs: pickAgain(chance),
     items: chance.pick([0, 0, 0, 3, 4]),
     child,
     childTimeoutMs: child === null ? null : chance.pick([null, null, null, 2000, 10_000]),
@@ -61,16 +74,23 @@ function pickOrder(chance: Prng, child: Order['child']) {
 }
 
 async function startOrder(args: ReturnType<typeof pickOrder>, recorder: Recorder, via: number): Promise<void> {
-  const { pipeline, owner, approveAfterMs, ...order } = args;
+  const { pipeline, owner, approveAfterMs, againAfterMs, ...order } = args;
   const given = { ...order, id: recorder.newId() };
   const key = `${owner}/order-${given.id.replaceAll('=', '')}.`;
-  await recorder.call(via, { name: 'start', pipeline, key, given }, (shop) =>
-    shop.runs(pipeline).start(given, { key }),
+  await recorder.repeat(
+    via,
+    { name: 'start', pipeline, key, given },
+    (shop) => shop.runs(pipeline).start(given, { key, id: given.id }),
+    againAfterMs,
   );
   if (approveAfterMs === null || given.approvalMs === null) return;
   await recorder.world.clock.sleep(approveAfterMs);
-  await recorder.call(via + 1, { name: 'approve', pipeline, key, given: {} }, (shop) =>
-    shop.runs(pipeline).send(key, 'approved'),
+  const id = recorder.newId();
+  await recorder.repeat(
+    via + 1,
+    { name: 'approve', pipeline, key, given: { id } },
+    (shop) => shop.runs(pipeline).send(key, 'approved', null, { id }),
+    againAfterMs,
   );
 }
 
@@ -82,6 +102,7 @@ function pickJob(chance: Prng) {
     hasOwnKey: chance.chance(0.4),
     delayMs: chance.pick([0, 0, 0, 1000, 15_000]),
     ifOpen: chance.pick(['update', 'update', 'reschedule', 'ignore'] as const),
+    againAfterMs: pickAgain(chance),
     awaitsResult: chance.chance(0.5),
   };
 }
@@ -91,11 +112,14 @@ function keyOf({ owner, hasOwnKey }: ReturnType<typeof pickJob>, id: string): st
 }
 
 async function startJob(args: ReturnType<typeof pickJob>, recorder: Recorder, via: number): Promise<void> {
-  const { pipeline, waitMs, mishap, delayMs, ifOpen, awaitsResult } = args;
+  const { pipeline, waitMs, mishap, delayMs, ifOpen, againAfterMs, awaitsResult } = args;
   const work = { id: recorder.newId(), waitMs, mishap };
   const key = keyOf(args, work.id);
-  await recorder.call(via, { name: 'start', pipeline, key, given: { ...work, delayMs, ifOpen } }, (shop) =>
-    shop.runs(pipeline).start(work, { key, ifOpen, delayMs: delayMs || undefined }),
+  await recorder.repeat(
+    via,
+    { name: 'start', pipeline, key, given: { ...work, delayMs, ifOpen } },
+    (shop) => shop.runs(pipeline).start(work, { key, id: work.id, ifOpen, delayMs: delayMs || undefined }),
+    againAfterMs,
   );
   if (awaitsResult) await awaitResult(recorder, via, pipeline, key);
 }
