@@ -240,6 +240,25 @@ t('a stored request is not reported as refused if the next owner finds the disk 
   assert.match(lines.join('\n'), /unknown: post .* may still be handled, .*the disk is full/);
 });
 
+for (const site of ['log', 'kafka'])
+  t(
+    `on ${site}, a process that is stopping still stores the start of a job that only the next release has`,
+    async () => {
+      const steps: Step[] = [
+        ...Array.from({ length: 4 }, () => ({ kind: 'job', afterMs: 500, args: { ...JOB, waitMs: 12_000, via: 0 } })),
+        { kind: 'downtime', afterMs: 500, args: { how: 'stop', downMs: 100, byMs: 0 } },
+        ...[0, 1].map((via) => ({ kind: 'job', afterMs: 500, args: { ...JOB, pipeline: 'report', via } })),
+      ];
+      const lines: string[] = [];
+      const { failure } = await play({ seed: 1, mix: { site, kinds: ['job'], settings: 1 }, steps }, (line) =>
+        lines.push(line),
+      );
+      assert.is(failure?.message, undefined);
+      assert.match(lines.join('\n'), /acknowledged: start report.*downtime is over/s);
+      assert.not.match(lines.join('\n'), /unknown: start report/);
+    },
+  );
+
 // A step that does nothing passes a seed too.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [

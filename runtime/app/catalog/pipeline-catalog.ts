@@ -40,7 +40,7 @@ import { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
-import { sharedSignal } from '../../kit/shared-abort.ts';
+import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { storeDirectoryOf } from '../data-directories.ts';
 import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
@@ -90,6 +90,8 @@ export class PipelineCatalog implements CatalogAccess {
   readonly #znodes: EventZnodes;
   readonly #unreadOnKafka: UnreadOnKafka;
   readonly #awaited: AwaitedTopics;
+  /** Aborted at the end of a stop. `options.signal` is aborted at its beginning, when callers may still start jobs. */
+  readonly #closing = sharedAbort();
   readonly #waiting: WaitingWork;
   #config: Config;
 
@@ -106,9 +108,24 @@ export class PipelineCatalog implements CatalogAccess {
     const usesKafka = (): boolean => stepsOnKafka(this.#config).length > 0;
     const topics = () => this.#topics(this.#config, signal);
     this.#unreadOnKafka = new UnreadOnKafka({ znodes: this.#znodes, usesKafka, topics, isConfigured, seams, signal });
-    const common = { znodes: this.#znodes, topics, seams, signal };
-    this.#awaited = new AwaitedTopics({ ...common, eventLog, heldFor, propagator: () => this.#config.propagator });
-    this.#waiting = new WaitingWork({ ...common, awaited: this.#awaited, isApp: options.isApp });
+    const closing = this.#closing.signal;
+    this.#awaited = new AwaitedTopics({
+      znodes: new EventZnodes(options.znodes, seams, closing),
+      topics: () => this.#topics(this.#config, closing),
+      propagator: () => this.#config.propagator,
+      eventLog,
+      heldFor,
+      seams,
+      signal: closing,
+    });
+    this.#waiting = new WaitingWork({
+      znodes: this.#znodes,
+      topics,
+      seams,
+      signal,
+      awaited: this.#awaited,
+      isApp: options.isApp,
+    });
   }
 
   /** For the status: `leftBehind`, the work that waits for absent pipelines, and the topics of forgotten ones that still get events. */
@@ -132,6 +149,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   close(): Promise<void> {
+    this.#closing.abort(new Error('the runtime closes'));
     return this.#awaited.close();
   }
 
