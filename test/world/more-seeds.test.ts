@@ -1,12 +1,25 @@
 /** As many seeds of the simulated world as CI has time for. `npm run soak -- world` runs them without end. */
 
-import { suite } from '../support/suite.ts';
+import { assert, suite } from '../support/suite.ts';
 import { expectToPass } from './seeds.ts';
+import { storyOf } from './story.ts';
+import { SITES } from './tables.ts';
 
 const t = suite('world/more seeds', { timeoutMs: 580_000 });
 
-t('the app keeps its promises at every site', async () => {
-  await expectToPass('--from=100', '--count=8');
+/** Short stories that have nearly every step twice between them. A change to the steps shifts every story: then pick others. */
+const SEEDS = [50, 68, 247, 283, 306, 436, 747, 836, 1657, 1746, 1842];
+
+t('the seeds kill a process at every site, and one with handlers on worker threads', () => {
+  const killing = SEEDS.map(storyOf).filter(({ steps }) => steps.some(({ kind }) => kind === 'kill'));
+  assert.equal(new Set(killing.map(({ mix }) => mix.site)), new Set(Object.keys(SITES)));
+  assert.ok(killing.some(({ mix }) => mix.threads));
+});
+
+t('the app keeps its promises through every kind of step', async () => {
+  const summary = await expectToPass(`--seeds=${SEEDS}`);
+  console.log(summary);
+  assert.match(summary, 'Steps that no seed has reached: none');
 });
 
 t.run();
