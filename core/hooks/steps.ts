@@ -168,6 +168,8 @@ export interface Neighbours {
    * @returns a function that removes the listener
    */
   onGone(listener: (id: string) => void): () => void;
+  /** @internal False if the ensemble does not list that process. It may only be frozen or cut off. */
+  isRunning?(id: string): boolean;
 }
 
 /**
@@ -615,6 +617,8 @@ export interface ExternalTopic {
   hasTopic?(name: string, signal: AbortSignal): Promise<boolean>;
   /** @internal Rejects if an app with another ensemble reads in this group. Does not wait for an unavailable broker. */
   checkGroup?(group: string, signal: AbortSignal): Promise<void>;
+  /** @internal Rejects if that topic of a pipeline is empty, and would lose records. Does not wait for an unavailable broker. */
+  checkOwnTopic?(name: string, purpose: 'state' | 'letters' | 'replies'): Promise<void>;
   /** Joins a consumer group. The member closes with the propagator. */
   join(
     group: string,

@@ -11,6 +11,7 @@ import { hashingBench } from './hashing-bench.ts';
 import { jobCostBench } from './job-cost-bench.ts';
 import { jobsBench } from './jobs-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
+import { kafkaCommitsBench } from './kafka-commits-bench.ts';
 import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
@@ -47,6 +48,7 @@ const BENCHES = {
   erase: eraseBench,
   events: eventsBench,
   kafka: kafkaBench,
+  'kafka-commits': kafkaCommitsBench,
   topics: topicsBench,
   segments: segmentsBench,
   backup: backupBench,

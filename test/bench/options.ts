@@ -59,6 +59,7 @@ export const HELP = `npm run bench -- <name> [options]
               The first run takes several minutes longer, because it fills Restate with keys
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
               Redis Streams beside them, if Debian's redis-server is installed
+  kafka-commits  requests per second of an app whose state and emitted events are on Apache Kafka
   kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
@@ -78,7 +79,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       start, keys, commits, jobs, job-cost: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       start, keys, commits, kafka-commits, jobs, job-cost: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well

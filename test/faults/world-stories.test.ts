@@ -170,9 +170,9 @@ t(
   },
 );
 
-for (const [settings, isLost, outcome] of [
-  [1, false, 'is finished by the next process'],
-  [4, true, 'is reported as lost if compaction has removed its aborted records'],
+for (const [settings, outcome] of [
+  [1, 'is finished by the next process'],
+  [4, 'is finished from its copy if compaction has removed its aborted records'],
 ] as const)
   t(`a commit that its killed process has left open on Kafka ${outcome}`, async () => {
     const publish = { kind: 'publish', args: { pipeline: 'ledger', key: 'dee', waitMs: 400, mishap: 'none', via: 0 } };
@@ -181,7 +181,7 @@ for (const [settings, isLost, outcome] of [
       { ...publish, afterMs: 45_000 },
       { ...publish, afterMs: 15_000 },
       // It has written to two topics, and the ensemble has committed that.
-      { kind: 'kill', afterMs: 200, args: { service: 0, atStep: 4, downMs: 60_000 } },
+      { kind: 'kill', afterMs: 200, args: { service: 0, atStep: 7, downMs: 60_000 } },
     ];
     const lines: string[] = [];
     const mix = { site: 'kafka', kinds: ['publish'], settings };
@@ -189,8 +189,7 @@ for (const [settings, isLost, outcome] of [
     const trace = lines.join('\n');
     assert.is(failure?.message, undefined);
     assert.is(trace.match(/handle of =w2= .* begins/g)?.length, 1);
-    assert.is(/warn: .*ledger.state\/0: the records of the commit .* may be lost/.test(trace), isLost);
-    assert.is(/"state":"degraded","detail":"ledger.state.*"plugin":"kafka"/.test(trace), isLost);
+    assert.is(/ledger.state: an unfinished commit is written again from its copy/.test(trace), settings === 4);
   });
 
 t('a move after a restore keeps the state, even if its times lie after the backup', async () => {

@@ -122,6 +122,24 @@ acls('a handler emits with the least rights, and its events wait while it may no
   assert.equal(script.calls, ['first', 'a', 'a!', 'b', 'b!']);
 });
 
+acls('a user who may not write copies of commits still emits, and status names the risk', async () => {
+  const configs = [{ name: 'cleanup.policy', value: 'compact' }];
+  await admin.createTopics({ topics: ['threadkeeper.commits'], configs });
+  await grant(right('read', 'topic', 'threadkeeper.commits'));
+  const one = await begin('uncopied');
+  script.act = ({ id }) => (id === 'a' ? { events: [{ topic: 'uncopied', event: event('a!') }] } : {});
+  await one.publish('uncopied', [event('a')]);
+  await eventually(() => script.calls.includes('a!'));
+  assert.match(formatStatus(await one.status()), /no copy in topic threadkeeper\.commits .*TOPIC_AUTHORIZATION_FAILED/);
+});
+
+acls('a pipeline starts with a warning if the ACLs hide the configs of its state topic', async () => {
+  await admin.createTopics({ topics: ['hidden.state'] });
+  await grant(right('read', 'topic', 'hidden.state'), right('write', 'topic', 'hidden.state'));
+  await begin('hidden');
+  await eventually(() => lines.some((line) => /hidden\.state: cannot check.*DescribeConfigs/.test(line)));
+});
+
 acls('status says why a publisher waits', async () => {
   const one = await begin('unwritable');
   await withdraw(right('write', 'topic', 'unwritable'));

@@ -29,6 +29,7 @@ export const LONGEST: readonly string[] = [
   'interop/kafka-propagator',
   'interop/continuous-backup',
   'interop/apache-ensemble',
+  'interop/kafka-downtime',
   'interop/kafka/clients',
   'interop/events-move',
   'interop/events-move-shop',

@@ -32,7 +32,9 @@ import { type Api, BrokerWatch, type Done, REQUEST_TIMEOUT_MS } from './broker-w
 import { readFetchResponse } from './fetch-response.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
 
+export { isCopy } from './copy-format.ts';
 export { DECODED_BYTES_MAX, type FetchResponse, unpackBatches } from './fetch-response.ts';
+export { faultsOf } from './own-topics.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
 const METADATA_AGE_MS = 10_000;

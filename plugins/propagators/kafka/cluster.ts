@@ -45,12 +45,23 @@ const REFUSALS: Readonly<Record<string, string>> = {
   POLICY_VIOLATION: 'ask the administrator of the brokers for the policy',
 };
 
+/** By default, Kafka creates its own topics with this many replicas. A smaller cluster cannot, and then has no coordinators. */
+const INTERNAL_REPLICAS = 3;
+const INTERNAL_SETTINGS =
+  'transaction.state.log.replication.factor, transaction.state.log.min.isr and offsets.topic.replication.factor';
+const TOPIC_RESOURCE = 2;
+
 export interface TopicLayout {
   /** Kafka's id of the cluster. */
   readonly cluster: string;
   /** Changes when a topic is deleted and recreated. */
   readonly topicId: string;
   readonly partitions: readonly { readonly leader: number }[];
+}
+
+/** The parent of the znodes that belong to a topic. */
+export function znodesOf({ cluster, topicId }: TopicLayout): string {
+  return `/threadkeeper/brokers/${cluster}/${topicId}`;
 }
 
 /** Partitions by the broker that leads them. */
@@ -86,6 +97,9 @@ export class KafkaCluster {
   readonly clients: KafkaClients;
   readonly context: StepContext;
   readonly unpacking: Unpacking;
+  /** An address for the commands that messages suggest. */
+  readonly broker: string;
+  readonly #options: KafkaOptions;
   readonly #client: Admin;
   #waitingClient: Admin | null = null;
   readonly #brokers: string;
@@ -93,10 +107,14 @@ export class KafkaCluster {
   /** By transactional id, until something fails. */
   readonly #coordinators = new Map<string, number>();
   /** The calls of `withRetries` that are under way, oldest first. */
-  readonly #waits = new Set<Wait>();
+  #waits = new Set<Wait>();
   /** What the log has said waits, with Kafka's errors. */
   readonly #reported = new Map<string, Set<string | null>>();
+  /** What `status` shows, by its kind. */
+  #health = new Map<string, string>();
+  readonly #others: KafkaCluster[] = [];
   #hasStarted = false;
+  #brokerCount = INTERNAL_REPLICAS;
   /** As last seen. */
   topicId = '';
   /** The most that a broker has reported for this topic id. Null before the first response. */
@@ -109,7 +127,20 @@ export class KafkaCluster {
     this.unpacking = { decompress, batchBytesMax: options.batchBytesMax };
     this.clients = new KafkaClients(options, context.directory);
     this.#brokers = this.clients.brokers.join(', ');
+    this.broker = this.clients.brokers[0] ?? '';
+    this.#options = options;
     this.#client = this.clients.admin();
+  }
+
+  /** Connects to another topic for this one. Its waits and risks count as this one's, and it closes with this one at the latest. */
+  beside(topic: string): KafkaCluster {
+    this.signal.throwIfAborted();
+    const other = new KafkaCluster(this.#options, { ...this.context, topic }, this.unpacking);
+    other.#waits = this.#waits;
+    other.#health = this.#health;
+    other.#hasStarted = true;
+    this.#others.push(other);
+    return other;
   }
 
   /** Aborted when the topic closes. */
@@ -119,9 +150,18 @@ export class KafkaCluster {
 
   /** `status` shows the last one until the process ends. */
   reportLoss(partition: number, what: string): void {
-    const detail = `${this.topic}/${partition}: ${what}`;
+    this.#degrade('loss', `${this.topic}/${partition}: ${what}`);
+  }
+
+  /** For a loss that can still be prevented. `status` shows each until the process ends. */
+  reportRisk(detail: string): void {
+    if (!this.#health.has(detail)) this.#degrade(detail, detail);
+  }
+
+  #degrade(kind: string, detail: string): void {
+    this.#health.set(kind, detail);
     this.context.log.warn(detail);
-    this.context.report?.({ state: 'degraded', detail });
+    this.context.report?.({ state: 'degraded', detail: [...this.#health.values()].join('; ') });
   }
 
   /** @throws KafkaRefusal if the brokers are too old */
@@ -138,7 +178,21 @@ export class KafkaCluster {
     if (found === undefined) throw new Error(`Kafka returned nothing about topic ${topic}`);
     this.partitionCount = Math.max(found.partitions.length, found.id === this.topicId ? (this.partitionCount ?? 0) : 0);
     this.topicId = found.id;
+    this.#brokerCount = metadata.brokers.size;
     return { cluster: metadata.id, topicId: found.id, partitions: found.partitions };
+  }
+
+  /** The topic's configs, with the brokers' defaults. Null if the ACLs hide them. */
+  async configs(): Promise<Readonly<Record<string, string>> | null> {
+    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: this.topic, configurationKeys: null } as const];
+    try {
+      const [described] = await this.#client.describeConfigs({ resources });
+      const configs = described?.configs ?? [];
+      return Object.fromEntries(configs.flatMap(({ name, value }) => (value == null ? [] : [[name, value]])));
+    } catch (error) {
+      if (isRefusal(kafkaCode(error))) return null;
+      throw error;
+    }
   }
 
   /** False also for a topic that the user may not see. */
@@ -296,6 +350,10 @@ export class KafkaCluster {
   /** The cause of a failure, with the next step if the brokers refuse. */
   explain(error: unknown): string {
     const code = kafkaCode(error);
+    if (code === 'COORDINATOR_NOT_AVAILABLE' && this.#brokerCount < INTERNAL_REPLICAS) {
+      const cause = `with fewer than ${INTERNAL_REPLICAS} brokers, Kafka cannot create its transaction log or its offsets topic by default`;
+      return `it has no coordinator (${code}). If this lasts, set the brokers' ${INTERNAL_SETTINGS} to 1: ${cause}`;
+    }
     return isRefusal(code) ? `it refuses (${code}): ${REFUSALS[code]}` : reasonOf(error);
   }
 
@@ -305,7 +363,8 @@ export class KafkaCluster {
 
   async close(): Promise<void> {
     this.#closing.abort(new Error(`topic ${this.topic} was closed`));
-    await Promise.all([this.#client.close(), this.#waitingClient?.close()]);
+    const others = this.#others.filter(({ signal }) => !signal.aborted);
+    await Promise.all([this.#client, this.#waitingClient, ...others].map((one) => one?.close()));
   }
 }
 
@@ -336,7 +395,7 @@ export function isUnknownTopic(error: unknown): boolean {
   return isError(error) && error.message.startsWith('Unknown topic');
 }
 
-function isRefusal(code: string | null): code is string {
+export function isRefusal(code: string | null): code is string {
   return code !== null && Object.hasOwn(REFUSALS, code);
 }
 

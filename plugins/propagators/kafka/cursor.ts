@@ -2,6 +2,7 @@
 
 import type { CloudEvent, ScannedEvents, TopicCursor } from 'threadkeeper/plugin';
 import type { KafkaCluster } from './cluster.ts';
+import { isCopy } from './copy-format.ts';
 import { eventsIn, fetchBatches, offsetsAt, type ReadBatches } from './reading.ts';
 
 /** How long the broker holds a fetch: while an open transaction keeps the reader from the end, and while nothing new comes. */
@@ -45,9 +46,18 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
       }
     },
     async untilMore(signal) {
-      for (;;) if ((await fetch(new Map(next), MORE_WAIT_MS, signal)).some((read) => read.next > read.from)) return;
+      for (;;) {
+        const reads = await fetch(new Map(next), MORE_WAIT_MS, signal);
+        if (reads.some((read) => hasNews(cluster.topic, read))) return;
+        for (const read of reads) next.set(read.partition, read.next);
+      }
     },
   };
+}
+
+/** The copy of a commit comes before its records. A reader that woke up for it would only wait for the open transaction. */
+function hasNews(topic: string, { batches }: ReadBatches): boolean {
+  return batches.some(({ batch }) => batch.records.some(({ key }) => !isCopy(topic, key)));
 }
 
 /** Reads a partition from an offset. A negative offset counts from the partition's end. */

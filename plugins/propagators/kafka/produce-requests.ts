@@ -11,8 +11,8 @@ import {
 } from '@platformatic/kafka';
 import type { Call } from './cluster.ts';
 
-const ALL_REPLICAS = -1;
-const WRITE_TIMEOUT_MS = 25_000;
+export const ALL_REPLICAS = -1;
+export const WRITE_TIMEOUT_MS = 25_000;
 
 export interface ProducerIdentity {
   readonly producerId: bigint;

@@ -53,7 +53,12 @@ interface ProducerOptions {
 }
 
 /** A record with its partition. */
-export type PartitionedRecord = MessageRecord & { readonly partition: number; readonly event?: CloudEvent };
+export type PartitionedRecord = MessageRecord & {
+  readonly partition: number;
+  readonly event?: CloudEvent;
+  /** Whether its timestamp only says when it was written. Another program's record keeps its own. */
+  readonly hasWriteTime?: boolean;
+};
 
 /** The records of one partition, and how far they are written. */
 interface PartitionWrite {
@@ -167,9 +172,7 @@ export class KafkaWriter {
   ): Promise<readonly WrittenRange[]> {
     const works = this.plan(records);
     await allEnded(works.map((work) => this.write(work, sender, signal)));
-    const refusing = works.find(({ refused }) => refused.length > 0);
-    if (refusing !== undefined) throw new KafkaRefusal(refusing.fault);
-    return works.flatMap(({ placed }) => placed);
+    return rangesOf(works);
   }
 
   /** @throws Error while it has none; PartitionGoneError */
@@ -191,6 +194,7 @@ export class KafkaWriter {
       topic: this.#cluster.topic,
       partition,
       timestamp: timeMs === null ? now : BigInt(timeMs),
+      hasWriteTime: timeMs === null,
       event,
       ...content,
     };
@@ -212,10 +216,17 @@ function badBatchFault(error: unknown): string {
   return `Kafka refuses the record (${code}): check its size, key and time against the topic's settings`;
 }
 
+/** @throws KafkaRefusal if a record was refused */
+function rangesOf(works: readonly PartitionWrite[]): readonly WrittenRange[] {
+  const refusing = works.find(({ refused }) => refused.length > 0);
+  if (refusing !== undefined) throw new KafkaRefusal(refusing.fault);
+  return works.flatMap(({ placed }) => placed);
+}
+
 /** Like `Promise.all`, but nothing is under way any more when it rejects. */
-async function allEnded(writes: readonly Promise<unknown>[]): Promise<void> {
+export async function allEnded<const Writes extends readonly unknown[]>(writes: Writes) {
   await Promise.allSettled(writes);
-  await Promise.all(writes);
+  return await Promise.all(writes);
 }
 
 /** @throws LostCountError instead of the errors that imply it */
@@ -252,6 +263,13 @@ export class IdempotentProducer {
     const records = await this.#cluster.withRetries('an event', () => this.#writer.place(events), { signal });
     const writes = this.#writer.plan(records).map((work) => this.#queue(work, signal));
     return { written: this.#conclude(records, writes, signal) };
+  }
+
+  /** Writes records in batches of their own. @throws KafkaRefusal if one is refused */
+  async writeAll(records: readonly PartitionedRecord[], signal: AbortSignal): Promise<readonly WrittenRange[]> {
+    const works = this.#writer.plan(records);
+    await allEnded(works.map((work) => this.#writes.run(work.partition, () => this.#write(work, signal))));
+    return rangesOf(works);
   }
 
   /** Joins the partition's last write if that has not begun. They must share their signal, so that an abort ends no other publish. */

@@ -14,7 +14,8 @@ import {
   ResponseError,
 } from '@platformatic/kafka';
 import { type CloudEvent, eventOfRecord, type ReadEvents, type TopicPlace } from 'threadkeeper/plugin';
-import { type Call, type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
+import { type Call, type KafkaCluster, kafkaCode, leadersOf, type TopicLayout } from './cluster.ts';
+import { isCopy } from './copy-format.ts';
 import { DECODED_BYTES_MAX, type FetchResponse, recordBytes, type Unpacking, unpackBatches } from './fetch-response.ts';
 
 /** The last header of what `events move` has copied. It belongs to the move, not to the record. */
@@ -28,6 +29,8 @@ const READ_COMMITTED = 1;
 const CONSUMER = -1;
 const EARLIEST = -2n;
 const LATEST = -1n;
+/** A broker always returns the first batch, however large it is. */
+const ONE_BATCH = { maxWaitMs: 100, bytesMax: 64 << 10, isWhole: true };
 
 interface FetchLimits {
   /** How long the broker may wait for the first event. */
@@ -110,6 +113,32 @@ function unpackResponse(
   });
 }
 
+/** Waits until the batch's transaction has ended. @returns the batch, or why it is gone: `deleted` means with its topic */
+export async function batchAt(
+  cluster: KafkaCluster,
+  { topicId, partition, offset }: { readonly topicId: string; readonly partition: number; readonly offset: number },
+): Promise<ReadBatches['batches'][number] | 'compacted' | 'expired' | 'deleted'> {
+  const limits = { ...ONE_BATCH, unpacking: cluster.unpacking };
+  const fetch = async () => {
+    const layout = await cluster.layout();
+    if (layout.topicId !== topicId) return 'deleted';
+    try {
+      return (await fetchBatches(cluster.call, layout, new Map([[partition, offset]]), limits))[0];
+    } catch (error) {
+      if (kafkaCode(error) === 'OFFSET_OUT_OF_RANGE') return 'expired';
+      throw error;
+    }
+  };
+  for (;;) {
+    const read = await cluster.withRetries('a transaction', fetch);
+    if (typeof read === 'string') return read;
+    if (read === undefined || read.next <= offset) continue;
+    const found = read.batches.find(({ batch }) => Number(batch.firstOffset) === offset);
+    // Compaction keeps a producer's last batch, without its records.
+    return found?.batch.records.length ? found : 'compacted';
+  }
+}
+
 /** Separates committed batches from aborted ones. */
 export function readCommitted(
   { partitionIndex: partition, records, abortedTransactions }: ReadablePartition,
@@ -142,7 +171,7 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
       const { offsetDelta, timestampDelta, key, value, headers } = record;
       const offset = Number(batch.firstOffset) + offsetDelta;
       // A batch can begin before the requested offset.
-      if (offset < from) return [];
+      if (offset < from || isCopy(topic, key)) return [];
       const isAppendTime = (batch.attributes & LOG_APPEND_TIME) !== 0;
       const timeMs = Number(isAppendTime ? batch.maxTimestamp : batch.firstTimestamp + timestampDelta);
       const named = headers.map(([name, text]) => [String(name ?? ''), text] as const);
@@ -157,13 +186,26 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
 }
 
 type ListOffsets = listOffsetsV9.ListOffsetsRequest;
+type OffsetPlace = 'start' | 'end' | 'written end' | { readonly timeMs: number };
 
 /** Where partitions begin, where they end for readers of committed events, or their first offset from a time on (-1: none). */
 export async function offsetsAt(
   cluster: KafkaCluster,
   partitions: readonly number[],
-  place: 'start' | 'end' | 'written end' | { readonly timeMs: number },
+  place: OffsetPlace,
 ): Promise<ReadonlyMap<number, number>> {
+  const found = await listOffsets(cluster, partitions, place);
+  return new Map(found.map(({ partitionIndex, offset }) => [partitionIndex, Number(offset)]));
+}
+
+/** The earliest time among the first records of these partitions. Undefined if they have none. */
+export async function oldestTimeOf(cluster: KafkaCluster, partitions: readonly number[]): Promise<number | undefined> {
+  const found = await listOffsets(cluster, partitions, { timeMs: 0 });
+  const times = found.map(({ timestamp }) => Number(timestamp)).filter((timeMs) => timeMs >= 0);
+  return times.length === 0 ? undefined : Math.min(...times);
+}
+
+async function listOffsets(cluster: KafkaCluster, partitions: readonly number[], place: OffsetPlace) {
   const layout = await cluster.layout();
   const edge = place === 'start' ? EARLIEST : LATEST;
   const timestamp = typeof place === 'string' ? edge : BigInt(Math.max(0, Math.ceil(place.timeMs)));
@@ -175,8 +217,7 @@ export async function offsetsAt(
       return cluster.call<ListOffsets, listOffsetsV9.ListOffsetsResponse>('ListOffsets', leader, request);
     }),
   );
-  const found = answers.flatMap(({ topics }) => topics.flatMap(({ partitions: all }) => all));
-  return new Map(found.map(({ partitionIndex, offset }) => [partitionIndex, Number(offset)]));
+  return answers.flatMap(({ topics }) => topics.flatMap(({ partitions: all }) => all));
 }
 
 /** The offsets that a place means now, within what readers of committed events can see. */

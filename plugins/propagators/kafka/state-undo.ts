@@ -9,7 +9,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, Restore, TransactionPart, ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
-import { type KafkaCluster, KafkaRefusal } from './cluster.ts';
+import { type KafkaCluster, KafkaRefusal, znodesOf } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
 import { MOVED_EVENTS } from './reading.ts';
 import type { KafkaTransactions } from './transactions.ts';
@@ -83,7 +83,7 @@ export class StateUndo {
   async #followRestore(): Promise<KnownZnode> {
     const { cluster, znodes, restore } = this.#options;
     const layout = await cluster.withRetries('the topic', () => cluster.layout());
-    const path = `/threadkeeper/brokers/${layout.cluster}/${layout.topicId}/last-commit`;
+    const path = `${znodesOf(layout)}/last-commit`;
     await znodes.ensure(path);
     for (;;) {
       const { data = new Uint8Array(), version = 0 } = (await znodes.read(path)) ?? {};

@@ -14,15 +14,19 @@ import {
   type TopicCursor,
   type TransactionPart,
 } from 'threadkeeper/plugin';
-import { isUnknownTopic, KafkaCluster, KafkaRefusal, type TopicLayout } from './cluster.ts';
+import { KafkaCluster, KafkaRefusal, type TopicLayout } from './cluster.ts';
+import { CommitCopies } from './commit-copies.ts';
+import { CopyTopics } from './copy-topics.ts';
 import { openCursor, scanFrom } from './cursor.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
 import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
+import { OWN_TOPICS, type OwnPurpose } from './own-topics.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
 import { offsetsAt } from './reading.ts';
 import { StateUndo } from './state-undo.ts';
+import { checkAtStart, findOrCreate } from './topic-checks.ts';
 import { KafkaTransactions } from './transactions.ts';
 
 const BATCH_MAX = 1000;
@@ -33,25 +37,15 @@ const CLOSE_MS = 5000;
 /** A write without a response is reported after this time. */
 const SILENT_MS = 5000;
 
-/** The change log of operators is read as a whole, and dead letters have the keys of their events, and wait for a person. */
-const KEPT = {
-  events: {},
-  letters: { settings: { 'cleanup.policy': 'delete', 'retention.ms': '-1', 'retention.bytes': '-1' } },
-  state: { partitions: 1, settings: { 'cleanup.policy': 'compact' } },
-  replies: {
-    partitions: 1,
-    settings: { 'cleanup.policy': 'delete', 'retention.ms': '3600000', 'segment.ms': '600000' },
-  },
-} as const;
-
 /** Resolves once the topic exists, or the first attempt has failed temporarily. @throws KafkaRefusal */
 export async function openKafkaTopic(
   options: KafkaOptions,
   context: StepContext,
   groups: BrokerGroups,
 ): Promise<Propagator> {
-  const kept = KEPT[context.purpose ?? 'events'];
-  const settings = { ...options.settings, ...('settings' in kept ? kept.settings : {}) };
+  const { purpose = 'events' } = context;
+  const kept = purpose === 'events' ? null : OWN_TOPICS[purpose];
+  const settings = { ...options.settings, ...kept?.settings };
   const topic = new KafkaTopic({ ...options, ...kept, settings }, context, groups);
   try {
     await topic.opened;
@@ -60,6 +54,12 @@ export async function openKafkaTopic(
     throw error;
   }
   return topic;
+}
+
+/** Null for a user's topic. That includes a dead-letter topic that the user has named, and may let expire. */
+function ownPurposeOf({ purpose = 'events', topic }: StepContext): OwnPurpose | null {
+  if (purpose === 'letters' && !topic.endsWith('.dead-letters')) return null;
+  return purpose === 'events' ? null : purpose;
 }
 
 class KafkaTopic implements Propagator {
@@ -83,6 +83,7 @@ class KafkaTopic implements Propagator {
       return await cluster.withRetries('the topic', () => cluster.hasTopic(cluster.prefix + name), { signal });
     },
     checkGroup: (group, signal) => this.#checkGroup(group, signal),
+    checkOwnTopic: (name, purpose) => this.#checkOwnTopic(name, purpose),
     // A program may take any number of events before it settles one.
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
@@ -100,6 +101,7 @@ class KafkaTopic implements Propagator {
   readonly #subscriptions = new Set<Subscription>();
   /** Events get their partitions in the order of the calls. */
   readonly #publishes = new SerialQueue();
+  #hasTakenOver = false;
 
   constructor(options: KafkaOptions, context: StepContext, groups: BrokerGroups) {
     this.#options = options;
@@ -115,8 +117,10 @@ class KafkaTopic implements Propagator {
     this.opened = Promise.race([this.#whenOpen, firstFailure]);
     this.#writer = new KafkaWriter(this.#cluster, options);
     this.#producer = new IdempotentProducer(this.#cluster, this.#writer);
-    this.#transactions = new KafkaTransactions(this.#cluster, this.#writer, groups.znodes, this.#whenOpen);
     const { znodes, restore } = groups;
+    const copyTopics = new CopyTopics(this.#cluster, options, ownPurposeOf(context));
+    const copies = new CommitCopies(this.#cluster, copyTopics, znodes);
+    this.#transactions = new KafkaTransactions(this.#cluster, { writer: this.#writer, copies, znodes }, this.#whenOpen);
     if (context.purpose !== 'state' || restore === undefined) return;
     const parts = { cluster: this.#cluster, transactions: this.#transactions, znodes, restore };
     const scan = () => this.#scan(this.#cluster.signal);
@@ -157,7 +161,9 @@ class KafkaTopic implements Propagator {
   async scanFrom({ offset, isTakeover }: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null> {
     if ((await this.#whenOpen).partitions.length > 1) return null;
     await this.#undo?.beforeRead(signal);
-    if (isTakeover) await this.#transactions.finishOthers();
+    // The first read takes over too. A process that runs alone applies no record that arrives after its store has loaded.
+    if (isTakeover || !this.#hasTakenOver) await this.#transactions.finishOthers();
+    this.#hasTakenOver = true;
     return scanFrom(this.#cluster, { partition: 0, offset, bytesMax: this.#options.prefetchBytes, signal });
   }
 
@@ -204,6 +210,19 @@ class KafkaTopic implements Propagator {
     });
   }
 
+  async #checkOwnTopic(name: string, purpose: OwnPurpose): Promise<void> {
+    const cluster = this.#cluster;
+    if (cluster.partitionCount === null) return;
+    try {
+      if (!(await cluster.hasTopic(cluster.prefix + name))) return;
+      const own = cluster.beside(name);
+      await checkAtStart(own, purpose).finally(() => own.close());
+    } catch (error) {
+      // A start does not wait for the brokers. The topic is checked again when it is opened.
+      if (error instanceof KafkaRefusal) throw error;
+    }
+  }
+
   #join(options: Pick<GroupOptions, 'group' | 'from'> & Partial<GroupOptions>): ExternalMember {
     const onClosed = (): void => void this.#subscriptions.delete(joined.member);
     const joined = joinGroup(this.#cluster, this.#groups, {
@@ -219,15 +238,6 @@ class KafkaTopic implements Propagator {
   async #open(): Promise<TopicLayout> {
     const cluster = this.#cluster;
     await cluster.checkVersions();
-    try {
-      return await cluster.layout();
-    } catch (error) {
-      if (!isUnknownTopic(error)) throw error;
-    }
-    if (!this.#options.create) {
-      throw cluster.refusal('the topic does not exist: create it, or set the option create to true');
-    }
-    await cluster.createTopic(this.#options);
-    return await cluster.layout();
+    return await findOrCreate(cluster, this.#options, ownPurposeOf(cluster.context));
   }
 }

@@ -2,19 +2,23 @@
  * Publishes events as part of a ZooKeeper transaction, together with a handler's znodes and offsets: all exactly once,
  * or nothing.
  *
- *     prepare    writes the events into an open Kafka transaction: readers do not see them
+ *     prepare    writes a copy of the events, and then the events in an open Kafka transaction: readers see neither
  *     ZooKeeper  applies znodes, offsets and a record of the Kafka transaction, or nothing
  *     finish     ends the Kafka transaction as ZooKeeper has decided
  *
  * If the process dies before the last step, another one finds the record and finishes the transaction (`finishOthers`). Kafka aborts a
- * transaction that stays open for `OPEN_MS`. If ZooKeeper had committed it, its aborted events are still in the log, and are written again
- * from there. The new record replaces the old one in one step, so that this happens once. Compaction removes aborted events, so a
- * process that still lives takes its own from memory then, and any other can only report the loss. `min.compaction.lag.ms` prevents
- * it, but we set none: it would replace the broker's own, which may be longer, and every new process would have more to read.
+ * transaction that stays open for `OPEN_MS`. If ZooKeeper had committed it, its events are written again: from the aborted batches, or
+ * from the copy once those are gone (commit-copies.ts). The new record replaces the old one in one step, so that this happens once.
  */
 
 import { randomUUID } from 'node:crypto';
-import { type endTxnV4, type initProducerIdV5, type listTransactionsV0, NumericMap } from '@platformatic/kafka';
+import {
+  type endTxnV4,
+  type initProducerIdV5,
+  type listTransactionsV0,
+  NumericMap,
+  type RecordsBatch,
+} from '@platformatic/kafka';
 import {
   type CloudEvent,
   SerialQueue,
@@ -22,9 +26,13 @@ import {
   type ZnodeAccess,
   type ZnodeOp,
 } from 'threadkeeper/plugin';
-import { type KafkaCluster, kafkaCode, RECENT, type TopicLayout } from './cluster.ts';
+import { type KafkaCluster, kafkaCode, RECENT, type TopicLayout, znodesOf } from './cluster.ts';
+import type { CommitCopies, Copy, CopyPlace } from './commit-copies.ts';
+import { isCopy } from './copy-format.ts';
+import type { CopyTopic } from './copy-topics.ts';
 import type { ProducerIdentity } from './produce-requests.ts';
 import {
+  allEnded,
   type KafkaWriter,
   LostCountError,
   type PartitionedRecord,
@@ -32,13 +40,11 @@ import {
   rethrow,
   type WrittenRange,
 } from './producer.ts';
-import { fetchBatches } from './reading.ts';
+import { batchAt } from './reading.ts';
 
 /** After a crash, readers wait this long for events after an abandoned transaction. */
 const OPEN_MS = 15_000;
 const LOOK_MS = 10_000;
-const READ_BYTES = 4 << 20;
-const READ_WAIT_MS = 100;
 
 /** The transaction has ended, one way or the other, or its producer has begun another. */
 const ENDED = new Set([
@@ -54,8 +60,20 @@ type TransactionIdentity = Required<ProducerIdentity>;
 /** The znode's record of a producer's last transaction that ZooKeeper has committed. */
 interface TransactionRecord extends TransactionIdentity {
   readonly batches: readonly WrittenRange[];
-  /** Only in the process that has written them, and not in the znode. */
-  readonly written?: readonly PartitionedRecord[] | undefined;
+  /** Absent if the topic's commits get no copies, and before data format 12. */
+  readonly copy?: CopyPlace;
+}
+
+/** A transaction that waits for ZooKeeper's decision. */
+interface OpenTransaction {
+  readonly record: TransactionRecord;
+  readonly copy: Copy | null;
+}
+
+interface TransactionServices {
+  readonly writer: KafkaWriter;
+  readonly copies: CommitCopies;
+  readonly znodes: ZnodeAccess;
 }
 
 interface KnownRecord {
@@ -67,6 +85,7 @@ interface KnownRecord {
 export class KafkaTransactions {
   readonly #cluster: KafkaCluster;
   readonly #writer: KafkaWriter;
+  readonly #copies: CommitCopies;
   readonly #znodes: ZnodeAccess;
   readonly #transactionalId: string;
   readonly #whenOpen: Promise<TopicLayout>;
@@ -77,9 +96,10 @@ export class KafkaTransactions {
   /** The versions of other processes' finished records, by path. */
   readonly #finished = new Map<string, number>();
 
-  constructor(cluster: KafkaCluster, writer: KafkaWriter, znodes: ZnodeAccess, whenOpen: Promise<TopicLayout>) {
+  constructor(cluster: KafkaCluster, { writer, copies, znodes }: TransactionServices, whenOpen: Promise<TopicLayout>) {
     this.#cluster = cluster;
     this.#writer = writer;
+    this.#copies = copies;
     this.#znodes = znodes;
     this.#whenOpen = whenOpen;
     const { neighbours } = cluster.context;
@@ -96,13 +116,16 @@ export class KafkaTransactions {
     const records = await this.#cluster.withRetries('an event', place, { signal });
     const end = await this.#lock.acquire();
     try {
-      const record = await this.#write(records, signal);
+      const open = await this.#write(records, signal);
       const own = await this.#ownRecord(signal);
       // A closed caller may report no outcome, and the part would miss the abort. It would then keep the lock forever.
       if (signal.aborted) throw signal.reason;
-      return this.#partOf(record, own, { end, signal });
+      return this.#partOf(open, own, { end, signal });
     } catch (error) {
-      end();
+      this.#copies
+        .discard()
+        .catch(() => {}) // the topic closes; the next process deletes the copy
+        .finally(end);
       throw error;
     }
   }
@@ -110,7 +133,7 @@ export class KafkaTransactions {
   /** Finishes transactions that ZooKeeper has committed and a dead process has left open. */
   async finishOthers(): Promise<void> {
     await this.#whenOpen;
-    const directory = directoryOf(await this.#cluster.withRetries('the topic', () => this.#cluster.layout()));
+    const directory = directoryOf(await this.#layout());
     for (const name of await this.#znodes.children(directory)) {
       const path = `${directory}/${name}`;
       const znode = name === this.#transactionalId ? null : await this.#znodes.read(path);
@@ -118,7 +141,7 @@ export class KafkaTransactions {
       const { version } = znode;
       if (this.#finished.get(path) !== version) {
         const end = await this.#lock.acquire();
-        await this.#finish(parseRecord(znode.data), { path, version }).finally(end);
+        await this.#finishOther(parseRecord(znode.data), { path, version }).finally(end);
         this.#finished.set(path, version);
       } else {
         // Its process has ended or is idle. An idle one creates a new record with its next transaction.
@@ -132,7 +155,7 @@ export class KafkaTransactions {
   async close(): Promise<void> {
     const end = await this.#lock.acquire();
     try {
-      await this.#removeOwn();
+      await Promise.all([this.#removeOwn(), this.#copies.close()]);
     } finally {
       end();
     }
@@ -164,20 +187,49 @@ export class KafkaTransactions {
     const { signal, context } = this.#cluster;
     await this.#whenOpen;
     while (!signal.aborted) {
-      await this.finishOthers().catch((error: unknown) => {
+      try {
+        await this.finishOthers();
+        await this.#sweep();
+      } catch (error) {
         if (!signal.aborted) context.log.warn(`transactions of other processes are not finished yet: ${String(error)}`);
-      });
+      }
       await context.clock.wait(LOOK_MS, signal);
     }
   }
 
-  async #write(records: readonly PartitionedRecord[], signal: AbortSignal): Promise<TransactionRecord> {
+  async #sweep(): Promise<void> {
+    const directory = directoryOf(await this.#layout());
+    await this.#copies.sweep(async (id) => (await this.#znodes.read(`${directory}/${id}`)) !== null);
+  }
+
+  #layout(): Promise<TopicLayout> {
+    return this.#cluster.withRetries('the topic', () => this.#cluster.layout());
+  }
+
+  /** @param kept  the copy of these records that ZooKeeper already names. A new one would replace it */
+  async #write(
+    records: readonly PartitionedRecord[],
+    signal: AbortSignal,
+    kept: Copy | null = null,
+  ): Promise<OpenTransaction> {
+    const topic = await this.#copies.topics.forWriting(signal);
+    const transactionalId = this.#transactionalId;
+    // The copy is written while the transaction begins, so it adds no round trip.
+    const copying = kept ?? (topic && this.#copies.write(records, { topic, transactionalId, signal }));
+    const [record, copy] = await allEnded([this.#transact(records, { topic, copying }, signal), copying]);
+    return { record, copy };
+  }
+
+  async #transact(
+    records: readonly PartitionedRecord[],
+    { topic, copying }: { readonly topic: CopyTopic | null; readonly copying: Promise<Copy> | Copy | null },
+    signal: AbortSignal,
+  ): Promise<TransactionRecord> {
     for (;;) {
       const identity = await this.#begin(signal);
       try {
-        await this.#addPartitions(identity, records, signal);
-        const sender = { ...identity, sequences: new NumericMap() };
-        return { ...identity, batches: await this.#writer.writeAll(records, sender, signal), written: records };
+        await this.#addPartitions(identity, { records, copyTopic: topic }, signal);
+        return await this.#send(identity, { records, copy: await copying }, signal);
       } catch (error) {
         if (error instanceof LostCountError) continue;
         // Readers would wait for the open transaction until Kafka aborts it.
@@ -185,6 +237,24 @@ export class KafkaTransactions {
         throw error;
       }
     }
+  }
+
+  /** Writes the records, and the tombstones of their copy. */
+  async #send(
+    identity: TransactionIdentity,
+    { records, copy }: { readonly records: readonly PartitionedRecord[]; readonly copy: Copy | null },
+    signal: AbortSignal,
+  ): Promise<TransactionRecord> {
+    const sender = { ...identity, sequences: new NumericMap() };
+    if (copy === null) return { ...identity, batches: await this.#writer.writeAll(records, sender, signal) };
+    // In a state topic, they share a batch. The tombstones come first, because a store knows its topic by the last record.
+    const isTogether = copy.topic.cluster === this.#cluster;
+    const writing = this.#writer.writeAll(isTogether ? [...copy.tombstones(), ...records] : records, sender, signal);
+    const deleting = isTogether ? writing : copy.topic.writer.writeAll(copy.tombstones(), sender, signal);
+    const [batches, [deletion]] = await allEnded([writing, deleting]);
+    const { topicId, checksum } = copy;
+    const place = { topicId, checksum, batches: copy.batches, tombstonesAt: deletion?.offset ?? -1 };
+    return { ...identity, batches, copy: place };
   }
 
   /** A new epoch for each: this aborts an open transaction, and a late end of the one before cannot end this one. */
@@ -197,12 +267,14 @@ export class KafkaTransactions {
 
   async #addPartitions(
     identity: TransactionIdentity,
-    records: readonly PartitionedRecord[],
+    { records, copyTopic }: { readonly records: readonly PartitionedRecord[]; readonly copyTopic: CopyTopic | null },
     signal: AbortSignal,
   ): Promise<void> {
     const { transactionalId } = identity;
-    const partitions = [...new Set(records.map(({ partition }) => partition))];
-    const topics = [{ name: this.#cluster.topic, partitions }];
+    const written = new Map([[this.#cluster.topic, records.map(({ partition }) => partition)]]);
+    const copyName = copyTopic?.cluster.topic;
+    if (copyName !== undefined) written.set(copyName, [0, ...(written.get(copyName) ?? [])]);
+    const topics = Array.from(written, ([name, partitions]) => ({ name, partitions: [...new Set(partitions)] }));
     const request = [[{ ...identity, verifyOnly: false, topics }]];
     const ask = async (): Promise<void> => {
       await this.#withLeaders(records);
@@ -223,69 +295,90 @@ export class KafkaTransactions {
   }
 
   #partOf(
-    record: TransactionRecord,
+    open: OpenTransaction,
     own: KnownRecord,
     { end, signal }: { readonly end: () => void; readonly signal: AbortSignal },
   ): TransactionPart {
-    const op = recordOp(record, own);
     let isConcluded = false;
     const conclude = (isCommitted: () => Promise<boolean>): void => {
       if (isConcluded) return;
       isConcluded = true;
       signal.removeEventListener('abort', onAbort);
       isCommitted()
-        .then((wasCommitted) => this.#conclude(record, own, wasCommitted))
+        .then((wasCommitted) => this.#conclude(open, own, wasCommitted))
         .catch(() => {}) // the topic closes; the next process finds the znode
         .finally(end);
     };
     // The caller closes without reporting the outcome.
-    const onAbort = (): void => conclude(() => this.#findOut(record, own));
+    const onAbort = (): void => conclude(() => this.#findOut(open.record, own));
     signal.addEventListener('abort', onAbort, { once: true });
     return {
-      ops: [op],
+      ops: decisionOps(open, own),
       committed: () => conclude(async () => true),
       aborted: () => conclude(async () => false),
     };
   }
 
   /** Whether ZooKeeper has committed it. If not, it never will: the version that it names is gone. */
-  async #findOut({ producerId, producerEpoch }: TransactionRecord, own: KnownRecord): Promise<boolean> {
+  async #findOut(record: TransactionRecord, own: KnownRecord): Promise<boolean> {
     if ((await this.#znodes.commit([recordOp(null, own)])) === 'committed') return false;
     const znode = await this.#znodes.read(own.path);
     const found = znode === null ? null : parseRecord(znode.data);
     // Without a znode, another process has finished the transaction, and aborting it changes nothing.
-    return found !== null && found.producerId === producerId && found.producerEpoch === producerEpoch;
+    return found !== null && isSameProducer(found, record);
   }
 
-  async #conclude(record: TransactionRecord, { path, version }: KnownRecord, wasCommitted: boolean): Promise<void> {
-    this.#own = wasCommitted ? { path, version: version + 1 } : null;
-    if (!wasCommitted) return void (await this.#end(record, 'abort'));
-    await this.#finish(record, { path, version: version + 1 }).catch((error: unknown) => {
-      // Otherwise `close` would remove the record, and the next process would abort the transaction instead of finishing it.
-      this.#own = null;
-      throw error;
-    });
-  }
-
-  /** The transaction's events are in the topic when this resolves. */
-  async #finish(record: TransactionRecord | null, known: KnownRecord): Promise<void> {
-    if (record === null || (await this.#end(record, 'commit'))) return;
-    const aborted = await this.#abortedRecords(record, known);
-    if (aborted.length === 0) return;
-    const { signal } = this.#cluster;
-    const again = await this.#write(aborted, signal).catch((error: unknown) => {
-      if (error instanceof PartitionGoneError) return null;
-      throw error;
-    });
-    if (again === null) return await this.#finish({ ...record, written: undefined }, known);
-    const own = await this.#ownRecord(signal);
-    const isOwn = own.path === known.path;
-    const ops = isOwn ? [recordOp(again, known)] : [{ type: 'delete', ...known } as const, recordOp(again, own)];
-    const outcome = await this.#znodes.commit(ops);
+  async #conclude(open: OpenTransaction, { path, version }: KnownRecord, wasCommitted: boolean): Promise<void> {
+    // Unknown until the transaction has ended. Otherwise `close` would remove a record that the next process needs.
     this.#own = null;
-    // A conflict means that another process was faster.
-    if (outcome === 'conflict') await this.#end(again, 'abort');
-    else await this.#finish(again, { path: own.path, version: own.version + 1 });
+    if (wasCommitted) await this.#finishOwn(open, { path, version: version + 1 });
+    else await this.#end(open.record, 'abort');
+    await this.#copies.discard();
+  }
+
+  /** When this resolves, the transaction's events are in the topic, or another process has taken it over. */
+  async #finishOwn({ record, copy }: OpenTransaction, own: KnownRecord): Promise<void> {
+    if (await this.#end(record, 'commit')) {
+      this.#own = own;
+      return this.#copies.onCommitted();
+    }
+    const again = await this.#writeAgain(record, own, copy);
+    if (again === null) return;
+    // The old record protects the copy, so this needs no guard. A conflict means that another process was faster.
+    const outcome = await this.#znodes.commit([recordOp(again.record, own)]);
+    await this.#conclude(again, own, outcome === 'committed');
+  }
+
+  /** As `#finishOwn`. An aborted transaction becomes one of this process, with a copy of its own. */
+  async #finishOther(record: TransactionRecord | null, known: KnownRecord): Promise<void> {
+    if (record === null || (await this.#end(record, 'commit'))) return;
+    // A conflict may also come from this process's own znodes, so only a changed record ends the attempts.
+    while (await this.#isUnchanged(known)) {
+      const again = await this.#writeAgain(record, known, null);
+      if (again === null) return;
+      const own = await this.#ownRecord(this.#cluster.signal);
+      const outcome = await this.#znodes.commit([{ type: 'delete', ...known }, ...decisionOps(again, own)]);
+      await this.#conclude(again, own, outcome === 'committed');
+      // Its copy may have data that is erased next.
+      await this.#sweep();
+    }
+  }
+
+  /** For a transaction that has ended. @returns null if there is nothing to write */
+  async #writeAgain(record: TransactionRecord, known: KnownRecord, kept: Copy | null): Promise<OpenTransaction | null> {
+    for (;;) {
+      const aborted = await this.#abortedRecords(record, known);
+      if (aborted.length === 0) return null;
+      try {
+        return await this.#write(aborted, this.#cluster.signal, kept);
+      } catch (error) {
+        if (!(error instanceof PartitionGoneError)) throw error;
+      }
+    }
+  }
+
+  async #isUnchanged({ path, version }: KnownRecord): Promise<boolean> {
+    return (await this.#znodes.read(path))?.version === version;
   }
 
   /** @returns false if it had ended before, and so may have been aborted */
@@ -303,60 +396,34 @@ export class KafkaTransactions {
     });
   }
 
-  /** The records of an aborted transaction that are still in the log, or in memory. */
-  async #abortedRecords(
-    { producerId, producerEpoch, batches, written }: TransactionRecord,
-    known: KnownRecord,
-  ): Promise<readonly PartitionedRecord[]> {
-    const { topic } = this.#cluster;
+  /** None if Kafka has committed the transaction, or its topic has been deleted since. */
+  async #abortedRecords(record: TransactionRecord, known: KnownRecord): Promise<readonly PartitionedRecord[]> {
+    const layout = await this.#layout();
+    if (!known.path.startsWith(directoryOf(layout))) return [];
+    const { topic, context } = this.#cluster;
     const records: PartitionedRecord[] = [];
-    for (const { partition, offset } of batches) {
-      const found = await this.#batchAt(partition, offset, known);
-      if (found === 'gone') continue;
-      // Compaction would empty a committed batch only after later writes to its keys, and those wait for this.
-      if (!found?.batch.records.length) {
-        if (written !== undefined) return written;
-        await this.#reportCompacted(partition, offset, known);
-      }
-      const isTheirs = found?.batch.producerId === producerId && found.batch.producerEpoch === producerEpoch;
-      if (found === null || !isTheirs || !found.isAborted) continue;
-      for (const { key, value, headers, timestampDelta } of found.batch.records) {
-        const timestamp = found.batch.firstTimestamp + timestampDelta;
-        records.push({ topic, partition, timestamp, headers: new Map(headers), key, value } as PartitionedRecord);
-      }
+    let missing: WrittenRange | null = null;
+    for (const range of record.batches) {
+      const found = await batchAt(this.#cluster, { ...range, topicId: layout.topicId });
+      if (found === 'deleted') return [];
+      if (typeof found === 'string' || !isSameProducer(found.batch, record)) missing ??= range;
+      else if (!found.isAborted) return [];
+      else for (const one of recordsOf(found.batch, topic, range.partition)) records.push(one);
     }
-    return records;
+    if (missing === null) return records;
+    const copied = record.copy === undefined ? null : await this.#copies.read(record.copy);
+    if (copied === null) await this.#reportMissing(missing, known);
+    else if (copied.length > 0) context.log.warn(`topic ${topic}: an unfinished commit is written again from its copy`);
+    return copied ?? records;
   }
 
-  async #reportCompacted(partition: number, offset: number, { path, version }: KnownRecord): Promise<void> {
-    // Another process has finished it meanwhile.
-    if ((await this.#znodes.read(path))?.version !== version) return;
+  async #reportMissing({ partition, offset }: WrittenRange, known: KnownRecord): Promise<void> {
+    // Replies are meant to expire. If the record has changed, another process has finished the commit meanwhile.
+    if (this.#cluster.context.purpose === 'replies' || !(await this.#isUnchanged(known))) return;
     this.#cluster.reportLoss(
       partition,
-      `the records of the commit at offset ${offset} may be lost. Its process has not finished it in time, and compaction has removed them since. To prevent this, set the topic's min.compaction.lag.ms to more than your longest downtime`,
+      `the records of the commit at offset ${offset} may be lost. Its process may not have finished it, Kafka has removed them since, and there is no copy`,
     );
-  }
-
-  /** Waits until it is decided. It is `gone` by retention or with its topic, and null if compaction has removed it. */
-  async #batchAt(partition: number, offset: number, { path }: KnownRecord) {
-    const { call } = this.#cluster;
-    const removed = [{ partition, from: offset, batches: [], next: offset + 1 }];
-    const { unpacking } = this.#cluster;
-    // The batch is written again, so it must be whole.
-    const limits = { maxWaitMs: READ_WAIT_MS, bytesMax: READ_BYTES, unpacking, isWhole: true };
-    for (;;) {
-      const [read] = await this.#cluster.withRetries('a transaction', async () => {
-        const layout = await this.#cluster.layout();
-        if (!path.startsWith(directoryOf(layout))) return removed;
-        return await fetchBatches(call, layout, new Map([[partition, offset]]), limits).catch((error: unknown) => {
-          if (kafkaCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error;
-          return removed;
-        });
-      });
-      if (read === removed[0]) return 'gone';
-      if (read === undefined || read.next <= offset) continue;
-      return read.batches.find(({ batch }) => Number(batch.firstOffset) === offset) ?? null;
-    }
   }
 
   /** Other processes look for it under the topic's present id. Writes name their topic, so they don't show that it was created again. */
@@ -378,14 +445,30 @@ export class KafkaTransactions {
   }
 }
 
-function directoryOf({ cluster, topicId }: TopicLayout): string {
-  return `/threadkeeper/brokers/${cluster}/${topicId}/transactions`;
+function directoryOf(layout: TopicLayout): string {
+  return `${znodesOf(layout)}/transactions`;
+}
+
+function isSameProducer(a: ProducerIdentity, b: ProducerIdentity): boolean {
+  return a.producerId === b.producerId && a.producerEpoch === b.producerEpoch;
+}
+
+function recordsOf(batch: RecordsBatch, topic: string, partition: number): readonly PartitionedRecord[] {
+  return batch.records
+    .filter(({ key }) => !isCopy(topic, key))
+    .map(({ key, value, headers, timestampDelta }) => {
+      const timestamp = batch.firstTimestamp + timestampDelta;
+      return { topic, partition, timestamp, headers: new Map(headers), key, value } as PartitionedRecord;
+    });
+}
+
+function decisionOps({ record, copy }: OpenTransaction, own: KnownRecord): readonly ZnodeOp[] {
+  return copy === null ? [recordOp(record, own)] : [copy.guard, recordOp(record, own)];
 }
 
 /** @param record  null: there is nothing to finish */
 function recordOp(record: TransactionRecord | null, { path, version }: KnownRecord): ZnodeOp {
-  const text =
-    record === null ? '' : JSON.stringify({ ...record, producerId: String(record.producerId), written: undefined });
+  const text = record === null ? '' : JSON.stringify({ ...record, producerId: String(record.producerId) });
   const data = Buffer.from(text);
   return version < 0 ? { type: 'create', path, data } : { type: 'set', path, data, version };
 }

@@ -81,6 +81,7 @@ export class Processes {
         this.#goneListeners.add(listener);
         return () => this.#goneListeners.delete(listener);
       },
+      isRunning: (process) => this.#membership?.processes.some(({ id }) => id === process) ?? true,
     };
     const isAlone = (): boolean => {
       const all = this.#membership?.processes ?? [];

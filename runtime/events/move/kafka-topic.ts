@@ -100,6 +100,9 @@ export class KafkaTopic implements MoveSide {
   batchBytesMax: number | null = null;
   /** What a topic that replaces this one keeps. */
   #own: { readonly replicas: number; readonly configs: Readonly<Record<string, string>> } | null = null;
+  /** With the brokers' defaults. */
+  #configs: Readonly<Record<string, string>> = {};
+  readonly #address: string;
   /** Whether every partition has a leader. */
   #isServed = false;
   readonly #prefix: string;
@@ -123,6 +126,7 @@ export class KafkaTopic implements MoveSide {
     this.#client = client;
     this.#znodes = znodes;
     this.#prefix = prefix;
+    this.#address = clients.brokers[0] ?? '';
     this.topic = topic;
     this.topicThere = prefix + topic;
     this.name = `topic ${this.topicThere} at ${brokers.join(',')}`;
@@ -151,6 +155,7 @@ export class KafkaTopic implements MoveSide {
       replicas: found?.partitions[0]?.replicas.length ?? -1,
       configs: Object.fromEntries(own.map(({ name, value }) => [name, value ?? ''])),
     };
+    this.#configs = Object.fromEntries(configs);
     this.batchBytesMax = limitIn(configs.get('max.message.bytes'));
     const policy = configs.get('cleanup.policy') ?? 'delete';
     this.settings = {
@@ -160,6 +165,14 @@ export class KafkaTopic implements MoveSide {
       cleanup: !policy.includes('compact') ? 'delete' : policy.includes('delete') ? 'both' : 'compact',
     };
     return true;
+  }
+
+  /** Call it after `find`. @throws RangeError if the topic would lose what a pipeline keeps in it */
+  checkFor(purpose: 'state' | 'letters'): void {
+    const { partitions } = this.settings;
+    const facts = { purpose, topic: this.topicThere, broker: this.#address, partitions, configs: this.#configs };
+    const fault = this.#client.faultsOf(facts).find(({ isSevere }) => isSevere);
+    if (fault !== undefined) throw new RangeError(`${this.name}: ${fault.text}`);
   }
 
   /** With as many partitions and the same deletion as the other side. */
@@ -227,7 +240,9 @@ export class KafkaTopic implements MoveSide {
         const items = batch.attributes & CONTROL ? [] : recordsOf(batch);
         const transaction = batch.attributes & TRANSACTIONAL ? batch.producerId : null;
         const decided = committed.add({ transaction, ends: markerOf(batch), items });
-        yield decided.filter(({ offset }) => offset >= from && offset < end);
+        const wanted = decided.filter(({ offset }) => offset >= from && offset < end);
+        // The copies of commits stay behind: an erase could not find a key's data in them.
+        yield wanted.filter(({ record }) => !this.#client.isCopy(this.topicThere, record.key));
         at = Number(batch.firstOffset) + batch.lastOffsetDelta + 1;
       }
       empty = batches.length === 0 ? empty + 1 : 0;

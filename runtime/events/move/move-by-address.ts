@@ -1,8 +1,9 @@
 /** Opens both sides of topics that move to or from one Kafka cluster, and closes them whatever happens. */
 
+import { deletesAnything } from '../../../core/events/move/moved-records.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { parseCopied } from '../../../core/events/topics/copied-from.ts';
-import { copiedPath, OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { copiedPath, deadLetterTopicOf, OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import type { NamedSettings } from '../../../core/events/topics/topic-settings.ts';
 import { isError } from '../../../core/kit/errors.ts';
 import type { EventLog } from '../topics/event-log.ts';
@@ -120,6 +121,8 @@ export async function routeToKafka({ topic, address, log }: RouteOptions): Promi
     kafkaId: target.id,
     targetPartitions: target.settings.partitions,
     async open() {
+      const purpose = purposeOf(topic, source.settings);
+      if (purpose !== null) target.checkFor(purpose);
       const path = copiedPath(topic);
       const copied = await log.znodes.read(path);
       await target.begin(source, copied === null ? null : parseCopied(path, copied.data));
@@ -128,6 +131,20 @@ export async function routeToKafka({ topic, address, log }: RouteOptions): Promi
     clear: () => target.delete(),
     close: () => target.close(),
   };
+}
+
+/** Null unless the topic here keeps all that a pipeline stores in it. You may have chosen to let dead letters expire. */
+function purposeOf(topic: string, settings: MoveSide['settings']): 'state' | 'letters' | null {
+  if (topic.endsWith(stateTopicOf('')) && settings.cleanup === 'compact' && settings.partitions === 1) return 'state';
+  return topic.endsWith(deadLetterTopicOf('')) && !deletesAnything(settings) ? 'letters' : null;
+}
+
+/** A pipeline's own topic does not inherit a retention that an administrator has given it in Kafka. @throws RangeError */
+function ownSettings(topic: string, { name, settings: { partitions } }: MoveSide): NamedSettings {
+  const isState = topic.endsWith(stateTopicOf(''));
+  if (isState && partitions > 1)
+    throw new RangeError(`${name} has ${partitions} partitions, and a state topic here has one: it cannot move back`);
+  return { partitions, cleanup: isState ? 'compact' : 'delete', retentionMs: null, retentionBytes: null };
 }
 
 interface ReturnOptions extends RouteOptions {
@@ -142,6 +159,7 @@ export async function routeFromKafka({ topic, address, log, ...options }: Return
   const client = await loadKafkaClient();
   const source = new KafkaSource({ client, address, topic: address.topic ?? topic, znodes: log.znodes });
   const before = (await log.findTopic(topic))?.settings;
+  const isOwn = (await log.znodes.children(OWN_TOPICS_PATH)).includes(topic);
   if (!(await findOrClose(source))) return await source.close().then(() => null);
   const { partitions } = source.settings;
   const placeBehind = async (partition: number, highWater: number): Promise<number | null> =>
@@ -153,7 +171,8 @@ export async function routeFromKafka({ topic, address, log, ...options }: Return
     kafkaId: source.id,
     targetPartitions: before?.partitions ?? 0,
     async open() {
-      if (settings !== null) await log.openTopic(topic, settings);
+      const own = isOwn ? ownSettings(topic, source) : null;
+      if (settings !== null) await log.openTopic(topic, before === undefined ? (own ?? settings) : settings);
       target = new LogTarget(
         log,
         await log.intake(topic, { source: source.id, partitions, placeBehind }),

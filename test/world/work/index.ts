@@ -10,20 +10,11 @@ import { WORK_STEPS } from './work-steps.ts';
 
 export const WORK: StepKinds = { ...WORK_STEPS, ...OPERATION_STEPS };
 
-/** The world's broker compacts without the lag that docs/apache-kafka.md asks for. After such a loss, no rule can hold. */
-const COMPACTED = /the records of the commit at offset \d+ may be lost/;
-
 class RecordingAuditor extends Recorder implements Auditor {
   async finish(): Promise<void> {
     await finish(this);
     const [finding] = audit(this.history);
-    if (finding === undefined) return;
-    if (!this.history.warnings.some(({ text }) => COMPACTED.test(text)))
-      throw new Violation(finding.rule, finding.detail);
-    for (const via of this.world.site.services.keys()) {
-      const health = await this.reach(via, async ({ app }) => (await app.status()).plugins);
-      this.world.note(`a reported loss excuses "${finding.rule}". The status has ${JSON.stringify(health)}`);
-    }
+    if (finding !== undefined) throw new Violation(finding.rule, finding.detail);
   }
 }
 

@@ -2,6 +2,8 @@
 
 import type { ZnodeAccess } from '../../../../core/hooks/steps.ts';
 import type { KafkaCluster, TopicLayout } from '../../../../plugins/propagators/kafka/cluster.ts';
+import { CommitCopies } from '../../../../plugins/propagators/kafka/commit-copies.ts';
+import type { CopyTopics } from '../../../../plugins/propagators/kafka/copy-topics.ts';
 import type { KafkaWriter } from '../../../../plugins/propagators/kafka/producer.ts';
 import { KafkaTransactions } from '../../../../plugins/propagators/kafka/transactions.ts';
 import { MapZnodes, VirtualClock } from '../../../../runtime/app/testing.ts';
@@ -35,7 +37,8 @@ function open(znodes: ZnodeAccess, end: (isCommit: boolean) => void): KafkaTrans
       return { producerId: 1n, producerEpoch: 0 };
     },
   });
-  return new KafkaTransactions(cluster, WRITER, znodes, Promise.resolve(LAYOUT));
+  const copies = new CommitCopies(cluster, unchecked<CopyTopics>({ forWriting: async () => null }), znodes);
+  return new KafkaTransactions(cluster, { writer: WRITER, copies, znodes }, Promise.resolve(LAYOUT));
 }
 
 /** Commits one transaction in ZooKeeper, and stops. @returns the transactions that the next process ends, and how */

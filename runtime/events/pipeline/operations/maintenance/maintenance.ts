@@ -126,8 +126,10 @@ export class Maintenance {
     try {
       const isOwn = letters.place !== letters.topic;
       // Processes that share a pipeline read them from their topic. A new ensemble needs this read to copy the group's offsets from Kafka.
-      if (this.#running.services.sharing !== null && !(await letters.isInherited())) return;
+      const isNeeded = this.#running.services.sharing === null || (await letters.isInherited());
+      // Opened in any case: that checks its configs, and finishes the commit of a process that has died.
       const topic = await letters.find();
+      if (!isNeeded) return;
       // Reading creates a group, which an empty topic does not need.
       if (topic === null || (!isOwn && !(await hasEvents(topic)))) return;
       const found = await this.#redrive({

@@ -5,6 +5,7 @@
 
 import { stateTopicOf } from '../../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../../core/events/plan/config-shape.ts';
+import { deadLetterTopicOf, replyTopicOf } from '../../../../../core/events/topics/names.ts';
 import type { PluginHealth } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess, HealthReport, StepContext } from '../../../../../core/hooks/steps.ts';
 import {
@@ -41,14 +42,24 @@ export async function openTopics(
   await openAll(checked.topics);
   // Before anything is written: the topics may be those of another app.
   const readers = checked.pipelines.filter(({ config }) => isReader(config) && opened.includes(config.topic));
-  await Promise.all(
-    readers.map(({ config: { topic, storedName } }) =>
-      services.topics.named(topic).propagator.external?.checkGroup?.(storedName, services.closing),
-    ),
-  );
+  await Promise.all(readers.map((reader) => checkOnBroker(reader, services)));
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
   await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state')));
   return opened;
+}
+
+/** A pipeline opens its own topics on demand, which is too late to refuse one. */
+async function checkOnBroker({ config }: CheckedPipeline, { topics, closing }: PipelineServices): Promise<void> {
+  const { topic, storedName, handling } = config;
+  const { external } = topics.named(topic).propagator;
+  await external?.checkGroup?.(storedName, closing);
+  const own = [
+    [stateTopicOf(storedName), 'state'],
+    [handling.deadLetter?.topic ?? deadLetterTopicOf(storedName), 'letters'],
+    [replyTopicOf(storedName), 'replies'],
+  ] as const;
+  // One that is already open is named in the configuration, so its settings are the user's choice.
+  for (const [name, purpose] of own) if (topics.get(name) === undefined) await external?.checkOwnTopic?.(name, purpose);
 }
 
 /** Opens a topic that a pipeline needs for itself, or finds it open. */

@@ -1,0 +1,96 @@
+/**
+ * Where the copies of one topic's commits go:
+ *
+ *     a state topic            into that topic, so state needs no other topic and no other ACL
+ *     a user's topic           into `threadkeeper.commits`, because other programs would take a copy for an event
+ *     dead letters, replies    nowhere. The former keep their aborted batches forever, and nobody waits long for the latter
+ */
+
+import type { produceV9 } from '@platformatic/kafka';
+import { isRefusal, type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
+import { pieceRecords } from './copy-format.ts';
+import type { KafkaOptions } from './options.ts';
+import { COMMITS_TOPIC, createCommand, OWN_TOPICS, type OwnPurpose } from './own-topics.ts';
+import { ALL_REPLICAS, WRITE_TIMEOUT_MS } from './produce-requests.ts';
+import { IdempotentProducer, KafkaWriter } from './producer.ts';
+import { findOrCreate } from './topic-checks.ts';
+
+/** A copy is needed for milliseconds, and Kafka compacts only closed segments. */
+const SHORT_SEGMENTS = { 'segment.ms': '600000' };
+
+export interface CopyTopic {
+  readonly cluster: KafkaCluster;
+  readonly writer: KafkaWriter;
+  readonly producer: IdempotentProducer;
+}
+
+export class CopyTopics {
+  readonly #options: KafkaOptions;
+  readonly #purpose: OwnPurpose | null;
+  readonly #own: CopyTopic;
+  #shared: CopyTopic | null = null;
+  /** Null until the first commit. */
+  #canShare: boolean | null = null;
+
+  constructor(cluster: KafkaCluster, options: KafkaOptions, purpose: OwnPurpose | null) {
+    this.#options = options;
+    this.#purpose = purpose;
+    this.#own = this.#topicOn(cluster);
+  }
+
+  /** @returns null if commits get no copies */
+  async forWriting(signal: AbortSignal): Promise<CopyTopic | null> {
+    if (this.#purpose !== null) return this.#purpose === 'state' ? this.#own : null;
+    this.#canShare ??= await this.#own.cluster.withRetries('a transaction', () => this.#openShared(), { signal });
+    return this.#canShare ? this.#sharedTopic() : null;
+  }
+
+  /** The topic of an earlier copy. @returns null if it has been deleted since */
+  async find(topicId: string): Promise<CopyTopic | null> {
+    return await this.#own.cluster.withRetries('a transaction', async () => {
+      if ((await this.#own.cluster.layout()).topicId === topicId) return this.#own;
+      const { cluster } = this.#sharedTopic();
+      const isThere = (await cluster.hasTopic(cluster.topic)) && (await cluster.layout()).topicId === topicId;
+      return isThere ? this.#shared : null;
+    });
+  }
+
+  /** An app whose ACLs don't cover the topic keeps running, without copies. */
+  async #openShared(): Promise<boolean> {
+    const shared = this.#sharedTopic();
+    const { cluster } = shared;
+    const settings = { ...SHORT_SEGMENTS, ...this.#options.settings, ...OWN_TOPICS.commits.settings };
+    try {
+      cluster.forgetLeaders();
+      await findOrCreate(cluster, { ...this.#options, ...OWN_TOPICS.commits, settings }, 'commits');
+      await tryWriting(shared);
+      return true;
+    } catch (error) {
+      if (!(error instanceof KafkaRefusal) && !isRefusal(kafkaCode(error))) throw error;
+      const risk = `if a process dies in a commit and stays down, retention or compaction can delete that commit's events`;
+      const command = createCommand(cluster, { ...OWN_TOPICS.commits.settings, ...SHORT_SEGMENTS });
+      const cause = `They get no copy in topic ${cluster.topic} (${cluster.explain(error)})`;
+      cluster.reportRisk(
+        `topic ${this.#own.cluster.topic}: ${risk}. ${cause}. Fix that, and restart. If it is missing, run: ${command}`,
+      );
+      return false;
+    }
+  }
+
+  #sharedTopic(): CopyTopic {
+    this.#shared ??= this.#topicOn(this.#own.cluster.beside(COMMITS_TOPIC));
+    return this.#shared;
+  }
+
+  #topicOn(cluster: KafkaCluster): CopyTopic {
+    const writer = new KafkaWriter(cluster, this.#options);
+    return { cluster, writer, producer: new IdempotentProducer(cluster, writer) };
+  }
+}
+
+/** A user may see a topic without the right to write to it, and a commit would then wait forever. */
+async function tryWriting({ cluster, writer }: CopyTopic): Promise<void> {
+  const tombstone = pieceRecords('probe', [null], { topic: cluster.topic, nowMs: cluster.context.clock.now() });
+  const request: produceV9.ProduceRequest = [ALL_REPLICAS, WRITE_TIMEOUT_MS, [...tombstone], { producerId: -1n }];
+  await cluster.call('Produce', await writer.leaderOf(0), request);
+}

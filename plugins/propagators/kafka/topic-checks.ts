@@ -1,0 +1,68 @@
+/**
+ * Finds or creates a topic, and checks one of our own against own-topics.ts (E77). Only an empty topic is refused: an app that already
+ * has records there must still be able to start.
+ */
+
+import { isUnknownTopic, type KafkaCluster, type TopicLayout } from './cluster.ts';
+import type { KafkaOptions } from './options.ts';
+import { faultsOf, OWN_TOPICS, type OwnPurpose, pairsOf, type TopicFault } from './own-topics.ts';
+import { offsetsAt, oldestTimeOf } from './reading.ts';
+
+interface Findings {
+  readonly faults: readonly TopicFault[];
+  readonly isEmpty: boolean;
+  readonly hasHiddenConfigs: boolean;
+}
+
+/** @param purpose  null for a user's topic @throws KafkaRefusal; the client's error */
+export async function findOrCreate(
+  cluster: KafkaCluster,
+  options: KafkaOptions,
+  purpose: OwnPurpose | null,
+): Promise<TopicLayout> {
+  try {
+    const layout = await cluster.layout();
+    if (purpose !== null) await checkOpened(cluster, purpose);
+    return layout;
+  } catch (error) {
+    if (!isUnknownTopic(error)) throw error;
+  }
+  if (!options.create) throw cluster.refusal('the topic does not exist: create it, or set the option create to true');
+  await cluster.createTopic(options);
+  return await cluster.layout();
+}
+
+/** For a topic that is opened later, if ever. @throws KafkaRefusal; the client's error */
+export async function checkAtStart(cluster: KafkaCluster, purpose: OwnPurpose): Promise<void> {
+  refuseIfEmpty(cluster, await inspect(cluster, purpose));
+}
+
+async function checkOpened(cluster: KafkaCluster, purpose: OwnPurpose): Promise<void> {
+  const findings = await inspect(cluster, purpose);
+  // Without their topic, a running app would keep its dead letters only in memory, which is worse.
+  if (purpose !== 'letters') refuseIfEmpty(cluster, findings);
+  for (const { text } of findings.faults) cluster.reportRisk(`topic ${cluster.topic}: ${text}`);
+  if (!findings.hasHiddenConfigs) return;
+  const needed = pairsOf(OWN_TOPICS[purpose].settings).join(', ');
+  cluster.context.log.warn(
+    `topic ${cluster.topic}: cannot check that it keeps its records, because the ACLs hide its configs. It should have ${needed}. Allow the user DescribeConfigs on it`,
+  );
+}
+
+function refuseIfEmpty(cluster: KafkaCluster, { faults, isEmpty }: Findings): void {
+  if (isEmpty && faults.some(({ isSevere }) => isSevere))
+    throw cluster.refusal(faults.map(({ text }) => text).join('\nAlso, '));
+}
+
+async function inspect(cluster: KafkaCluster, purpose: OwnPurpose): Promise<Findings> {
+  const all = [...(await cluster.layout()).partitions.keys()];
+  const configs = await cluster.configs();
+  const { topic, broker } = cluster;
+  const facts = { purpose, topic, broker, partitions: all.length, configs: configs ?? {} };
+  const hasHiddenConfigs = configs === null;
+  if (faultsOf(facts).length === 0) return { faults: [], isEmpty: false, hasHiddenConfigs };
+  const starts = await offsetsAt(cluster, all, 'start');
+  const ends = await offsetsAt(cluster, all, 'written end');
+  const isEmpty = all.every((partition) => starts.get(partition) === ends.get(partition));
+  return { faults: faultsOf({ ...facts, oldestMs: await oldestTimeOf(cluster, all) }), isEmpty, hasHiddenConfigs };
+}
