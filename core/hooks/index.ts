@@ -112,6 +112,7 @@ export type { StandardIssue, StandardResult, StandardSchema } from '../kit/stand
 export { localTimeIn, timeZone } from '../kit/time-zone.ts';
 export { type DateOrder, parseTime, UNIX_TIME_MIN, unixTimeMs } from '../kit/written-time.ts';
 export { type Condition, condition } from './condition.ts';
+export type { ContextLog } from './context-log.ts';
 export {
   type ConfiguredPlugin,
   defineGenerator,

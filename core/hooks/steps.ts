@@ -15,6 +15,7 @@ import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { CacheAccount, WorkAccount } from '../kit/memory-budget.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
+import type { ContextLog } from './context-log.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyDeclarations } from './key-access.ts';
@@ -49,6 +50,8 @@ export interface PluginLog {
   info(text: string): void;
   /** @param stack  the stack trace of the error, if there is one */
   warn(text: string, stack?: string): void;
+  /** @internal See `LineLog`. */
+  ofRun?(key: string, attemptNow: () => number | null): ContextLog;
 }
 
 /** The health that a plugin or one of its generators reports. */

@@ -10,6 +10,7 @@ import { type CloudEvent, type EventInit, isRecord } from '../events/envelope/en
 import { NonRetryableError } from '../events/results/failure.ts';
 import { isLaterReply } from '../events/results/reply.ts';
 import { propertiesOf } from '../kit/properties.ts';
+import type { ContextLog } from './context-log.ts';
 import type { FailedCall, FailureVerdict, Handler, Handling, TaskHandler, Timer } from './steps.ts';
 import type { Task, TaskContext, TaskOutcome, TaskSettings } from './tasks.ts';
 import {
@@ -87,7 +88,7 @@ interface TypedTaskMethods<State, OfTask, TaskResult, TaskData, Access> {
   /** Runs a task beside its key, at least once, if the definition has `tasks: true`. It returns JSON. */
   runTask?(
     task: Task<TaskData>,
-    context: TaskContext<State> & Pick<ZnodeReader, 'get'>,
+    context: TaskContext<State> & Pick<ZnodeReader, 'get'> & { readonly log: ContextLog },
   ): TaskResult | Promise<TaskResult>;
   /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
   onTask?(outcome: TaskOutcome<TaskResult, TaskData>, handling: Handling<State> & Access): Returned<OfTask>;

@@ -1,12 +1,11 @@
 /** Calls a job's `run` or `onFailure`, as one attempt of its task. The runtime takes care of the timeout, the backoff and the count. */
 
-import type { CloudEvent, HandlerContext, PluginLog, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
+import type { CloudEvent, HandlerContext, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
 import { asksToWait, contextOf, isTriedAgain, marked, taskOf } from '../runs/attempts.ts';
-import type { StepContext, WithGet } from '../runs/context.ts';
+import type { Provided, StepContext } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
 import { asTaskResult, check, copyOf, readOutput } from '../runs/values.ts';
-import { logOf } from '../runs/warnings.ts';
 import type { TaskResult } from './inputs.ts';
 import { readValue } from './large-values.ts';
 import { retryOf } from './proceed.ts';
@@ -18,16 +17,16 @@ import type { Rules } from './turn.ts';
 export interface JobDefinition extends Rules {
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
-  run(event: CloudEvent, context: WithGet<StepContext> & { readonly key: string; readonly log: PluginLog }): unknown;
-  onFailure(error: Error, event: CloudEvent, call: WithGet<StepContext>): unknown;
+  run(event: CloudEvent, context: Provided<StepContext> & { readonly key: string }): unknown;
+  onFailure(error: Error, event: CloudEvent, call: Provided<StepContext>): unknown;
 }
 
 export interface Attempt {
   readonly definition: JobDefinition;
   readonly key: string;
   readonly job: Job;
-  readonly task: WithGet<TaskContext>;
-  readonly context: Pick<HandlerContext, 'clock' | 'log'>;
+  readonly task: Provided<TaskContext>;
+  readonly context: Pick<HandlerContext, 'clock'>;
   readonly warn: Warn;
   /** When the handler was created. An older job may have passed another `input` schema. */
   readonly deployedMs: number;
@@ -51,7 +50,7 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
   };
   const call = { ...contextOf(task, `${runId}:step:1:run`, job.run?.attempts), checkpoint, resumed };
   try {
-    const run = () => definition.run(event, { ...call, key, log: logOf(key, context.log) });
+    const run = () => definition.run(event, { ...call, key });
     const value = await scopes.run({ warn, inside: 'the job' }, async () => await run());
     return { runId, value: asTaskResult(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
   } catch (error) {

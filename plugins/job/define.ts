@@ -1,7 +1,7 @@
 /** `defineJob`: checks a definition, and turns it into a handler. Read phases.ts first: it has a job's whole life. */
 
 import type { HandlerContext, PluginLog, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
-import type { StepContext, Stored, WithGet } from '../runs/context.ts';
+import type { Logging, StepContext, Stored, WithGet } from '../runs/context.ts';
 import {
   faultInKeepMs,
   faultInSettings,
@@ -61,9 +61,14 @@ export interface JobSettings<Topic extends TopicRef = string, Options = undefine
   ): Result | PromiseLike<Result>;
 }
 
-/** The argument of `defineJob`. */
-export interface JobOptions<Topic extends TopicRef = string, Options = undefined, Input = undefined, Result = unknown>
-  extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs' | 'run'> {
+/** The argument of `defineJob`. `Added` has further members of `run`'s context. */
+export interface JobOptions<
+  Topic extends TopicRef = string,
+  Options = undefined,
+  Input = undefined,
+  Result = unknown,
+  Added = unknown,
+> extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs' | 'run'> {
   /** How long an ended job is kept, or that time for each outcome. A cancelled job counts as `done`. Default: a week. */
   readonly keepMs?: number | { readonly done?: number | undefined; readonly failed?: number | undefined };
   /**
@@ -72,7 +77,7 @@ export interface JobOptions<Topic extends TopicRef = string, Options = undefined
    */
   run?(
     event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
-    context: WithGet<JobContext<NoInfer<Options>>>,
+    context: Added & WithGet<JobContext<NoInfer<Options>>>,
   ): Result | PromiseLike<Result>;
 }
 
@@ -91,7 +96,7 @@ export function defineJob<
   Input extends StandardSchema | undefined = undefined,
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
 >(
-  definition: WithLiveOnFailure<JobOptions<Topic, Options, Input, Result>, Topic, Input>,
+  definition: WithLiveOnFailure<JobOptions<Topic, Options, Input, Result, Logging>, Topic, Input>,
 ): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
   // `run` may be left out, but `run: undefined` is a failed import.

@@ -16,7 +16,7 @@ import type {
 import { skipped } from '../runs/attempts.ts';
 import { withAsker } from '../runs/callers.ts';
 import { COMMANDS, commandOfTimer, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
-import type { WithGet } from '../runs/context.ts';
+import type { Provided } from '../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { isOwned } from '../runs/owner.ts';
@@ -160,7 +160,7 @@ export class JobHandler {
     return await this.#apply(call, { type: 'look' });
   }
 
-  async runTask({ key, name, data }: Task<TaskData>, task: WithGet<TaskContext>): Promise<unknown> {
+  async runTask({ key, name, data }: Task<TaskData>, task: Provided<TaskContext>): Promise<unknown> {
     const stored = { key, state: task.state, entries: task.entries };
     const { record } = loadNow(stored) ?? (await load(stored, 'without result'));
     const changed = this.#changes.get(`${data.ref}/${key}`);

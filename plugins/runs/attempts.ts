@@ -7,7 +7,7 @@ import {
   type TaskSetting,
   traceOf,
 } from '../../core/hooks/index.ts';
-import type { StepContext, StepRetry, WithGet } from './context.ts';
+import type { Provided, StepContext, StepRetry } from './context.ts';
 import { isFinal, messageOf, propertiesOf } from './errors.ts';
 import type { Attempts } from './run-state.ts';
 
@@ -36,9 +36,10 @@ export function traceAndPriorityOf(start: CloudEvent | undefined) {
 }
 
 /** @param earlier  the attempts of tasks before this one */
-export function contextOf(task: WithGet<TaskContext>, id: string, earlier = 0): WithGet<StepContext> {
-  const { attempt, signal, write, checkpoint, resumed, get } = task;
-  return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed, get };
+export function contextOf(task: Provided<TaskContext>, id: string, earlier = 0): Provided<StepContext> {
+  const { attempt, signal, write, checkpoint, resumed, get, log } = task;
+  log.assignToRun?.(attempt + earlier);
+  return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed, get, log };
 }
 
 /** Whether the runtime gives a task another attempt after this error. */

@@ -1,6 +1,6 @@
 /** What an attempt of a step or a job gets, and how it is retried. */
 
-import type { TaskContext, ZnodeReader } from '../../core/hooks/index.ts';
+import type { ContextLog, TaskContext, ZnodeReader } from '../../core/hooks/index.ts';
 
 /** A value after a trip through JSON: a `Date` becomes a string. */
 export type Stored<Value> = Value extends { toJSON(): infer Json }
@@ -26,6 +26,15 @@ export interface StepContext extends StepCall, Pick<TaskContext, 'write' | 'chec
 
 /** What the runtime adds to the context of a task, and so of a job and a step. */
 export type WithGet<Context> = Context & Pick<ZnodeReader, 'get'>;
+
+/** The exported types of contexts don't have this member, because the fakes in users' tests implement them. */
+export interface Logging {
+  /** Writes to the app's log, with the pipeline, the key and the attempt. */
+  readonly log: ContextLog;
+}
+
+/** A context with all that the runtime adds. */
+export type Provided<Context> = Logging & WithGet<Context>;
 
 /** How a step and its undo are retried. */
 export interface StepRetry {

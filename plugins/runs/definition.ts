@@ -11,7 +11,7 @@ import {
   type TopicRef,
   warnOfUnknownOptions,
 } from '../../core/hooks/index.ts';
-import type { StepCall, StepRetry, WithGet } from './context.ts';
+import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 
 export const WEEK_MS = 7 * 86_400_000;
@@ -56,7 +56,7 @@ export interface RunSettings<Topic extends TopicRef, Options, Input>
 /** A definition whose `onFailure` can read live configuration with `get`. */
 export type WithLiveOnFailure<Definition, Topic, Input> = Omit<Definition, 'onFailure'> & {
   /** See `RunSettings`. */
-  onFailure?(error: RunError, event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, call: WithGet<StepCall>): unknown;
+  onFailure?(error: RunError, event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, call: Provided<StepCall>): unknown;
 };
 
 type RunError = Error & { readonly code?: string | number | undefined };

@@ -37,6 +37,8 @@ export interface Scope {
   readonly branches?: readonly Branch[];
   /** Names the step or the undo. */
   readonly inside?: string;
+  /** The attempt of that step or undo, for lines that it writes with the `log` of `run`. */
+  readonly attempt?: number;
   /** For an undo: collects what it emits. */
   readonly emits?: (() => Promise<EmittedEvent>)[] | undefined;
 }

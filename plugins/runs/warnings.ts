@@ -1,20 +1,12 @@
 /** Warnings about runs. An outage fails many runs in the same way, so each kind is logged only now and then. */
 
-import type { HandlerContext, PluginLog } from '../../core/hooks/index.ts';
+import type { HandlerContext } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 
 const WARN_EVERY_MS = 10_000;
 const WARN_KINDS_MAX = 1000;
 
 export type WarnOfKey = (key: string | null, kind: string, text: string, error?: unknown) => void;
-
-/** The `log` of a run's own code. */
-export function logOf(key: string, log: PluginLog, isHeard = (): boolean => true): PluginLog {
-  return {
-    info: (text) => void (isHeard() && log.info(`run ${JSON.stringify(key)}: ${text}`)),
-    warn: (text, stack) => void (isHeard() && log.warn(`run ${JSON.stringify(key)}: ${text}`, stack)),
-  };
-}
 
 export function warningsOf(
   { clock, log }: Pick<HandlerContext, 'clock' | 'log'>,

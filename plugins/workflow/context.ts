@@ -1,7 +1,7 @@
 /** What a workflow's `run` gets: the types of its functions, and the error that a failed step throws. */
 
 import type { CloudEvent, EventInitOf, PluginLog, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
-import type { StepCall, StepContext, StepRetry, Stored, WithGet } from '../runs/context.ts';
+import type { Logging, StepCall, StepContext, StepRetry, Stored, WithGet } from '../runs/context.ts';
 import type { RunPlugin } from '../runs/definition.ts';
 
 /** The options of `step`. */
@@ -30,9 +30,9 @@ export interface CallOptions<Reply = unknown> extends Pick<StepRetry, 'onExhaust
 }
 
 /** The options of `child`. */
-export interface ChildOptions<Result = unknown> {
+export interface ChildOptions<Result = unknown, Added = unknown> {
   /** Reverses a child that has finished, if the run fails or is cancelled, or no longer waits for it. Any other child undoes itself. */
-  undo?(result: Result | undefined, call: WithGet<StepCall> & { readonly stepId: string }): unknown;
+  undo?(result: Result | undefined, call: Added & WithGet<StepCall> & { readonly stepId: string }): unknown;
   /** After this time the child is cancelled. Once it has ended, `run` gets a `StepError`. Default: no limit. */
   readonly timeoutMs?: number | undefined;
   /** The child's pipeline, if several read its topic. */
@@ -116,8 +116,14 @@ export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>>
   [Name in keyof Branches]: { readonly winner: Name; readonly value: Awaited<ReturnType<Branches[Name]>> };
 }[keyof Branches];
 
-/** The second argument of `run`: a `FullContext` with `child`, whose steps and undos can read live configuration with `get`. */
-export interface LiveContext<Options = undefined> extends FullContext<Options> {
+/** The second argument of `run`. New members go here, because the fakes in users' tests implement the exported types. */
+export interface ProvidedContext<Options = undefined> extends LiveContext<Options, Logging> {
+  /** Writes to the app's log, with the pipeline and the run's key. It is quiet in replays. */
+  readonly log: Logging['log'];
+}
+
+/** A `FullContext` with `child`, whose steps and undos can read live configuration with `get`. */
+export interface LiveContext<Options = undefined, Added = unknown> extends FullContext<Options> {
   /**
    * Runs a workflow or a job under a new key, and resolves with its result. If that fails, it throws a `StepError`. This run owns
    * the child: it cancels one that it no longer waits for, and never ends before it.
@@ -126,25 +132,25 @@ export interface LiveContext<Options = undefined> extends FullContext<Options> {
     name: string,
     definition: RunPlugin<Data, Result>,
     ...rest: undefined extends Data
-      ? [data?: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
-      : [data: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>>]
+      ? [data?: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>, Added>]
+      : [data: NoInfer<Data>, options?: ChildOptions<NoInfer<Result>, Added>]
   ): Promise<Result>;
   /** Sends a request to a handler or a workflow, and resolves with its reply. If that fails, it throws a `StepError`. */
   call<Topic extends TopicRef>(
     name: string,
     topic: Topic,
     event: EventInitOf<NoInfer<Topic>>,
-    options?: Omit<CallOptions, 'undo'> & Pick<ChildOptions<ReplyOf<NoInfer<Topic>>>, 'undo'>,
+    options?: Omit<CallOptions, 'undo'> & Pick<ChildOptions<ReplyOf<NoInfer<Topic>>, Added>, 'undo'>,
   ): Promise<ReplyOf<Topic>>;
   /** Calls `action` until it succeeds, and stores its result as JSON. A `NonRetryableError` becomes a `StepError`. */
   step<Result>(
     name: string,
-    action: (call: WithGet<StepContext>) => Result | PromiseLike<Result>,
+    action: (call: Added & WithGet<StepContext>) => Result | PromiseLike<Result>,
     options?: Omit<StepOptions, 'undo'> & {
       /** See `StepOptions`. */
       undo?(
         result: Stored<NoInfer<Result>> | undefined,
-        call: WithGet<StepCall> & { readonly stepId: string },
+        call: Added & WithGet<StepCall> & { readonly stepId: string },
       ): unknown;
     },
   ): Promise<Stored<Result>>;

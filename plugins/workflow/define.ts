@@ -16,7 +16,7 @@ import {
 } from '../runs/definition.ts';
 import { readsOf } from '../runs/reader.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
-import type { FullContext, LiveContext, RunContext, WorkflowContext } from './context.ts';
+import type { FullContext, LiveContext, ProvidedContext, RunContext, WorkflowContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
 import { readerOf } from './reader.ts';
 import type { Workflow } from './replay/replay.ts';
@@ -45,9 +45,10 @@ export interface WorkflowOptions<
   Options = undefined,
   Input = undefined,
   Result = unknown,
+  Context = LiveContext<Options>,
 > extends Omit<WorkflowSettings<Topic, Options, Input, Result>, 'run'> {
   /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
-  run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, context: LiveContext<NoInfer<Options>>): Promise<Result>;
+  run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, context: Context): Promise<Result>;
 }
 
 /** A definition whose `run` needs no more than a `RunContext`. A test can call it with its own `WorkflowContext`. */
@@ -81,7 +82,11 @@ export function defineWorkflow<
   Input extends StandardSchema | undefined = undefined,
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
 >(
-  definition: WithLiveOnFailure<WorkflowOptions<Topic, Options, Input, Result>, Topic, Input>,
+  definition: WithLiveOnFailure<
+    WorkflowOptions<Topic, Options, Input, Result, ProvidedContext<NoInfer<Options>>>,
+    Topic,
+    Input
+  >,
 ): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
   const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
   const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition);

@@ -20,7 +20,7 @@ import {
 import { skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
-import type { WithGet } from '../runs/context.ts';
+import type { Provided } from '../runs/context.ts';
 import { isOwned } from '../runs/owner.ts';
 import { showsRefusal } from '../runs/refused-start.ts';
 import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
@@ -121,7 +121,7 @@ export class WorkflowHandler {
     return await this.#turn(call, (turn) => takeTimer(turn, timer, commandOfTimer(timer)));
   }
 
-  async runTask({ key, data }: Task<TaskData>, task: WithGet<TaskContext>): Promise<unknown> {
+  async runTask({ key, data }: Task<TaskData>, task: Provided<TaskContext>): Promise<unknown> {
     const { signal, attempt, entries } = task;
     const state = stateIn(task);
     if (!isHead(state) || state.status !== 'running') throw skipped('its run is gone');

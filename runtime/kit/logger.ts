@@ -10,41 +10,71 @@ import { hostname } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
 import type { Worker } from 'node:worker_threads';
 import { isError } from '../../core/kit/errors.ts';
+import { type LogFields, mergeFields, plainFields, textWithFields } from '../../core/kit/log-fields.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { wallMs } from './clock.ts';
 
 export type LogLevel = 'info' | 'warn' | 'error';
 /**
  * Receives log lines.
  * @param stack  the stack trace of the logged error, with its causes
+ * @param fields  what your code has logged with the message, and its `pipeline`, `key` and `attempt`
  */
-export type Log = (level: LogLevel, message: string, stack?: string) => void;
+export type Log = (
+  level: LogLevel,
+  message: string,
+  stack?: string,
+  fields?: Readonly<Record<string, unknown>>,
+) => void;
+
+type LoggerMethod = (fields: Record<string, unknown>, message: string) => unknown;
+/** A logger with pino's order of arguments. */
+export type Logger = Record<LogLevel, LoggerMethod> & { debug?: LoggerMethod };
 
 export const LOG_FORMATS = ['text', 'json'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
 export interface LogLine {
-  readonly level: LogLevel;
+  readonly level: LogLevel | 'debug';
   /** The replica, or the pipeline and its step. */
   readonly source: string;
   readonly text: string;
   readonly stack?: string | undefined;
+  readonly fields?: LogFields | undefined;
+  /** Set if an attempt has written it. `message` is the text without the key in front. */
+  readonly work?:
+    | { readonly pipeline: string; readonly key: string; readonly attempt: number; readonly message: string }
+    | undefined;
 }
 
 /** How many lines of this thread are kept for the web page. */
 const RECENT_MAX = 200;
-const recent: RecentLine[] = [];
+const recent: { readonly line: RecentLine; readonly work: LogLine['work'] }[] = [];
 
-export interface RecentLine extends Omit<LogLine, 'stack'> {
+/** It has no fields, because they may hold what a viewer of the page must not see. */
+export interface RecentLine extends Pick<LogLine, 'source' | 'text'> {
+  readonly level: LogLevel;
   /** Milliseconds since 1970. */
   readonly timeMs: number;
 }
 
 /** The last lines of this thread, oldest first. */
 export function recentLines(): readonly RecentLine[] {
-  return recent;
+  return recent.map(({ line }) => line);
 }
 
-const PINO_LEVELS: Readonly<Record<LogLevel, number>> = Object.freeze({ info: 30, warn: 40, error: 50 });
+export interface RecentKeyLine extends RecentLine {
+  readonly attempt: number;
+}
+
+/** Those of the last lines that the attempts of one key have written. */
+export function recentLinesOf(pipeline: string, key: string): readonly RecentKeyLine[] {
+  return recent.flatMap(({ line, work }) =>
+    work?.pipeline === pipeline && work.key === key ? [{ ...line, text: work.message, attempt: work.attempt }] : [],
+  );
+}
+
+const PINO_LEVELS = Object.freeze({ debug: 20, info: 30, warn: 40, error: 50 });
 
 let format: LogFormat = 'text';
 
@@ -70,18 +100,55 @@ export function isHostLog(log: Log): boolean {
   return !consoleLogs.has(log);
 }
 
-/** Passes a line to a program's own function. If that throws, the line goes to the console, and its writer continues. */
-export function forwardLog(log: Log, line: LogLine): void {
+/** Global, because a development server may evaluate this library twice. */
+const LOGGER = Symbol.for('threadkeeper.logger');
+
+/** The runtime passes its log around as a function. This one carries a logger, to which `forwardLog` gives whole lines. */
+export function logTo(logger: Logger): Log {
+  const log: Log = (level, text, stack) => forwardLog(log, { level, source: 'runtime', text, stack });
+  return Object.assign(log, { [LOGGER]: logger });
+}
+
+/** Passes a line to a program's own function or logger. If that throws, the line goes to the console, and its writer continues. */
+export function forwardLog(log: Log & { readonly [LOGGER]?: Logger }, line: LogLine): void {
   try {
-    log(line.level, `[${line.source}] ${line.text}`, line.stack);
+    const logger = log[LOGGER];
+    if (logger === undefined) callFunction(log, line);
+    else callLogger(logger, line);
     if (line.level !== 'info') remember(line);
   } catch {
     writeLog(line);
   }
 }
 
-function remember({ level, source, text }: LogLine): void {
-  recent.push({ timeMs: wallMs(), level, source, text });
+function callFunction(log: Log, line: LogLine): void {
+  if (line.level === 'debug') return;
+  const message = `[${line.source}] ${line.text}`;
+  const fields = fieldsOf(line);
+  // A function such as `console.log` would print a fourth argument that is undefined.
+  if (fields === undefined) log(line.level, message, line.stack);
+  else log(line.level, message, line.stack, fields);
+}
+
+function callLogger(logger: Logger, line: LogLine): void {
+  const { level, source, text, stack, work } = line;
+  const fields = { ...mergeFields({ source }, fieldsOf(line)) };
+  if (stack !== undefined && !isError(fields.err)) {
+    // Only a stack or a plain copy has come this far, but the serializers of loggers expect an Error.
+    const { type: name, message } = errorIn(stack);
+    fields.err = Object.assign(new Error(message), { name, stack }, fields.err);
+  }
+  logger[level]?.(fields, work?.message ?? text);
+}
+
+function fieldsOf({ work, fields }: LogLine): LogFields | undefined {
+  if (work === undefined) return fields;
+  return mergeFields({ pipeline: work.pipeline, key: work.key, attempt: work.attempt }, fields);
+}
+
+function remember({ level, source, text, work }: LogLine): void {
+  if (level === 'debug') return;
+  recent.push({ line: { timeMs: wallMs(), level, source, text }, work });
   if (recent.length > RECENT_MAX) recent.shift();
 }
 
@@ -118,6 +185,7 @@ function forward(this: Writable, source: Readable): void {
 
 /** @param output  Default: stderr */
 export function writeLog(line: LogLine, output: 'log' | 'error' = 'error'): void {
+  if (line.level === 'debug') return;
   remember(line);
   guardOutput(output === 'log' ? 'stdout' : 'stderr');
   console[output](withoutEscapes(format === 'json' ? jsonLine(line) : textLine(line)));
@@ -128,17 +196,26 @@ function withoutEscapes(text: string): string {
   return text.replace(/[^\P{Cc}\n\t]/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** Further lines of an entry are indented, so that each entry begins with its time. */
-function textLine({ level, source, text, stack }: LogLine): string {
-  const what = stack === undefined ? text : `${text}\n${stack}`;
-  const head = `${new Date(wallMs()).toISOString()} ${level.toUpperCase().padEnd(5)} [${source}]`;
-  return `${head} ${what.replace(/\r?\n(?!$)/g, '\n    ')}`;
+/** The text and the fields. A stack follows on lines of its own, in place of the field `err`. */
+export function bodyOf(line: LogLine): string {
+  const { text, stack } = line;
+  if (stack === undefined) return textWithFields(text, fieldsOf(line));
+  return `${textWithFields(text, { ...fieldsOf(line), err: undefined })}\n${stack}`;
 }
 
-function jsonLine({ level, source, text, stack }: LogLine): string {
-  const err = stack === undefined ? undefined : errorIn(stack);
+/** Further lines of an entry are indented, so that each entry begins with its time. */
+function textLine(line: LogLine): string {
+  const { level, source } = line;
+  const head = `${new Date(wallMs()).toISOString()} ${level.toUpperCase().padEnd(5)} [${source}]`;
+  return `${head} ${bodyOf(line).replace(/\r?\n(?!$)/g, '\n    ')}`;
+}
+
+function jsonLine(line: LogLine): string {
+  const { level, source, text, stack } = line;
+  const fields = { ...plainFields(fieldsOf(line) ?? {}) };
+  if (stack !== undefined) fields.err = { ...propertiesOf(fields.err), ...errorIn(stack) };
   const origin = { pid: process.pid, hostname: hostname(), name: source };
-  return JSON.stringify({ level: PINO_LEVELS[level], time: wallMs(), ...origin, msg: text, err });
+  return JSON.stringify(mergeFields({ level: PINO_LEVELS[level], time: wallMs(), ...origin, msg: text }, fields));
 }
 
 /** Type and message as the stack's first line has them: `TypeError [CODE]: message`. */

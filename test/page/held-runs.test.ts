@@ -30,6 +30,11 @@ t("a tenant's name leads to its run, with the input, results, attempts, stack, t
   await page.getByRole('region', { name: 'Keys of zeta' }).getByRole('link', { name: 'zeta/1' }).click();
   for (const text of ['{"to":"Lisbon"}', '{"room":204}', /Held until.*2 attempts/])
     await page.getByText(text).waitFor();
+  const lines = await page.getByRole('list', { name: 'Log lines in trips' }).getByRole('listitem').allTextContents();
+  assert.equal(
+    lines.map((line) => line.split(',')[0]),
+    ['few seats are left attempt 1', 'few seats are left attempt 2'],
+  );
   await page.locator('summary', { hasText: 'Stack' }).click();
   await page.getByRole('region', { name: 'Stack' }).getByText('bookFlight').waitFor();
   const [first, last] = [

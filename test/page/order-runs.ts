@@ -70,7 +70,8 @@ export function tripRuns() {
     async run(_, { key, step, call }) {
       await step('hotel', () => ({ room: 204 }), { undo: () => void airline.refunded.push(key) });
       await call('pay', 'payments', { type: 'start', partitionkey: `pay-${key}` });
-      await step('flight', function bookFlight() {
+      await step('flight', function bookFlight({ log }) {
+        log.warn({ passport: 'X-4711' }, 'few seats are left');
         if (!airline.isUp) throw new Error('the airline responded with 503');
       });
     },

@@ -8,7 +8,7 @@
 import { nextTick } from 'node:process';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent, PluginLog, StandardSchema } from '../../../core/hooks/index.ts';
-import type { StepCall, StepRetry, WithGet } from '../../runs/context.ts';
+import type { Provided, StepCall, StepRetry } from '../../runs/context.ts';
 import { messageOf, propertiesOf, UsageError } from '../../runs/errors.ts';
 import { dueTurn } from '../../runs/large-copies.ts';
 import { faultInName } from '../../runs/options.ts';
@@ -16,7 +16,7 @@ import { copyOfParsed } from '../../runs/plain-json.ts';
 import { idOf, labelOf, type StepName } from '../../runs/run-state.ts';
 import { type Branch, noteAwake, scopes, type Warn } from '../../runs/scope.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../../runs/values.ts';
-import type { LiveContext } from '../context.ts';
+import type { ProvidedContext } from '../context.ts';
 import { AwaitedPromise, PromiseUse } from '../old-rules/awaited.ts';
 import { stepErrorOf, UnsupportedError } from '../steps/step-error.ts';
 import { byOrder, type StoredStep } from '../stored/records.ts';
@@ -35,8 +35,8 @@ export interface Workflow {
   readonly reply: StandardSchema | undefined;
   readonly version?: number | undefined;
   readonly restart?: boolean | undefined;
-  readonly onFailure?: ((error: Error, event: CloudEvent, call: WithGet<StepCall>) => unknown) | undefined;
-  run(event: CloudEvent, context: Omit<LiveContext, 'options'>): unknown;
+  readonly onFailure?: ((error: Error, event: CloudEvent, call: Provided<StepCall>) => unknown) | undefined;
+  run(event: CloudEvent, context: Omit<ProvidedContext, 'options'>): unknown;
 }
 
 export interface RunServices {

@@ -1,8 +1,8 @@
 /** Calls `run` with its context. `show`, `now` and `log` need no records, so they are here in full. */
 
+import type { ContextLog } from '../../../core/hooks/index.ts';
 import { scopes } from '../../runs/scope.ts';
 import { asStored } from '../../runs/values.ts';
-import { logOf } from '../../runs/warnings.ts';
 import type { WaitOptions } from '../context.ts';
 import type { SimilarWaits } from '../old-rules/lost-waits.ts';
 import { child } from '../steps/child.ts';
@@ -31,7 +31,7 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
     show: (json) => show(replay, json),
     version: run.head.version ?? 0,
     now: () => replay.nowMs,
-    log: logOf(services.key, services.log, () => isHeard(replay)),
+    log: logOf(replay),
   });
   if (run.rules.checksCode) replay.misfit = await misfitOf(replay);
   return replay;
@@ -39,6 +39,13 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
 
 function show(replay: Replay, json: unknown): void {
   if (replay.accepts('show')) replay.shown = { value: asStored(json, 'the value of show') };
+}
+
+/** `run` itself is never retried, so its own lines have attempt 1. */
+function logOf(replay: Replay): ContextLog {
+  const { key, log } = replay.services;
+  if (log.ofRun === undefined) throw new TypeError('a workflow needs the log of a runtime: test it with testTopology');
+  return log.ofRun(key, () => (isHeard(replay) ? (scopes.getStore()?.attempt ?? 1) : null));
 }
 
 function isHeard({ isRepeating, run: { head } }: Replay): boolean {

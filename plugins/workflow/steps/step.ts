@@ -21,7 +21,7 @@ import {
   skipped,
   taskOf,
 } from '../../runs/attempts.ts';
-import type { StepContext, WithGet } from '../../runs/context.ts';
+import type { Provided, StepContext } from '../../runs/context.ts';
 import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../../runs/errors.ts';
 import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
@@ -37,7 +37,7 @@ const OPTIONS = [...RETRY_OPTIONS, 'undo', 'abortOnCancel', 'limiter'];
 /** What an HTTP header carries unchanged. */
 const HEADER_VALUE = /^[\t\x20-\x7e\x80-\xff]*(?<![\t ])$/;
 
-type Action = (context: WithGet<StepContext>) => unknown;
+type Action = (context: Provided<StepContext>) => unknown;
 
 export function step(replay: Replay, name: string, action: Action, options: StepOptions = {}): Promise<never> {
   const fault =
@@ -87,11 +87,12 @@ export class Step extends Request {
   }
 
   /** @param isLast  whether the run has ended meanwhile, and waits only for this attempt */
-  async attempt(record: StoredStep, task: WithGet<TaskContext>, isLast: () => boolean): Promise<unknown> {
+  async attempt(record: StoredStep, task: Provided<TaskContext>, isLast: () => boolean): Promise<unknown> {
     const { warn } = this.replay.services;
     const label = labelOf(record);
     try {
-      const value = await this.#call({ warn, inside: label }, () => this.#action(this.#contextOf(record, task)));
+      const context = this.#contextOf(record, task);
+      const value = await this.#call({ warn, inside: label, attempt: context.attempt }, () => this.#action(context));
       return asTaskResult(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
       if (!isTriedAgain(task, error, taskOf(this.options, record)))
@@ -106,14 +107,16 @@ export class Step extends Request {
   }
 
   /** @returns the events that the undo has emitted */
-  async undo(record: StoredStep, task: WithGet<TaskContext>): Promise<unknown> {
+  async undo(record: StoredStep, task: Provided<TaskContext>): Promise<unknown> {
     const { warn } = this.replay.services;
     const inside = `the undo of ${labelOf(record)}`;
     const stepId = record.kind !== undefined ? callIdOf(this.replay.run.head, record) : this.#idOf(record, 'step');
     const context = { ...this.#contextOf(record, task), stepId };
     const emits: Scope['emits'] = [];
     try {
-      await this.#call({ warn, inside, emits }, () => this.options.undo?.(copyOf(record.result), context));
+      await this.#call({ warn, inside, emits, attempt: context.attempt }, () =>
+        this.options.undo?.(copyOf(record.result), context),
+      );
       return await Promise.all(
         emits.map(async (checked, n) => ({
           ...(await checked()),
@@ -132,7 +135,7 @@ export class Step extends Request {
     return this.#caller.runInAsyncScope(() => scopes.run(scope, async () => await act()));
   }
 
-  #contextOf(record: StoredStep, task: WithGet<TaskContext>): WithGet<StepContext> {
+  #contextOf(record: StoredStep, task: Provided<TaskContext>): Provided<StepContext> {
     const { resumed: own } = task;
     const id = this.#idOf(record, record.undo === undefined ? 'step' : `undo${record.kind ?? ''}`);
     const resumed = own !== undefined || record.undo !== undefined ? own : copyOf(record.checkpoint);

@@ -28,7 +28,7 @@ import {
 } from '../../events/topics/consume/consumer-options.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
-import { createLog } from '../../kit/logger.ts';
+import { createLog, type Log, type Logger, logTo } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { AppConfiguration } from '../config/configuration.ts';
 import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
@@ -53,9 +53,19 @@ const FRAMEWORK_COMMAND =
  * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM or SIGINT stops it gracefully.
  * @throws TypeError for a handler that is neither a plugin nor a file. Other errors come from the first call.
  */
-export function defineApp(given: Omit<AppOptions, 'config'> & { readonly config?: AppConfiguration } = {}): App {
+export function defineApp(
+  given: Omit<AppOptions, 'config' | 'log'> & {
+    readonly config?: AppConfiguration;
+    /** A logger such as pino's, or a function that gets each line. Default: the console. */
+    readonly log?: Log | Logger;
+  } = {},
+): App {
+  const { log } = given;
+  const isLogger = typeof log === 'object' && log !== null;
+  if (isLogger && [log.info, log.warn, log.error].some((method) => typeof method !== 'function'))
+    throw new TypeError('defineApp: expected a function as log, or a logger with info, warn and error');
   // The handlers complete the configuration before it is checked.
-  const options = given as AppOptions;
+  const options = (isLogger ? { ...given, log: logTo(log) } : given) as AppOptions;
   const { handlers = [], remote } = options;
   // A mistake in the options must not turn a web process into a second worker.
   if (remote && (typeof remote !== 'object' || 'href' in remote))

@@ -9,6 +9,7 @@ import { pluginMessageOf } from '../../../core/kit/errors.ts';
 import { derived, flag, number, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/operations/keys/timelines.ts';
+import { type RecentKeyLine, recentLinesOf } from '../../kit/logger.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { type ListedRun, listedRuns, storedKeyOf } from './listed-runs.ts';
@@ -35,6 +36,8 @@ export interface KeyPart {
   readonly timers: readonly KeyTimer[];
   /** Its newest dead letters that were neither redriven nor discarded. */
   readonly letters: readonly ShownLetter[];
+  /** What its attempts have logged lately in this process. A worker of an earlier release leaves it out. */
+  readonly lines?: readonly RecentKeyLine[];
 }
 
 export interface KeyReport {
@@ -123,6 +126,7 @@ async function partOf(
     state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
     run: (await listedRuns(host, pipeline, stored === undefined ? [] : [stored]))[0] ?? null,
     labels: stored?.labels,
+    lines: stored === undefined ? [] : recentLinesOf(pipeline, key),
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
     letters: letters.map((letter) => ({ ...letter, detail: pluginMessageOf(letter.cause) })),
   };

@@ -1,40 +1,52 @@
 /**
  * The log of pipelines: each line names its pipeline and step. `namedLog` adds a name.
  *
- * `info` texts of steps go to stdout unchanged, because they are the output of many pipelines and programs read them; only
- * with JSON logs do they get the log's fields. Warnings go to stderr.
+ * `info` texts of steps go to stdout without time and source, because they are the output of many pipelines and programs read them; only
+ * JSON logs add those. Warnings go to stderr.
  */
 
 import type { FailureCause } from '../../../core/events/contracts.ts';
 import { type Failure, failureOf } from '../../../core/events/results/failure.ts';
+import { LineLog, textWithKey, type WriteLine, type WrittenLine } from '../../../core/hooks/context-log.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import type { PluginError } from '../../../core/kit/errors.ts';
-import { forwardLog, guardOutput, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
+import { textWithFields } from '../../../core/kit/log-fields.ts';
+import { bodyOf, forwardLog, guardOutput, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
 
 type Write = (line: LogLine) => void;
 
-class NamedLog implements PluginLog {
+class NamedLog extends LineLog {
   readonly write: Write;
   readonly names: readonly string[];
 
   constructor(write: Write, names: readonly string[]) {
+    super((line) => write(namedLine(line, names)));
     this.write = write;
     this.names = names;
   }
+}
 
-  // Arrow functions, so that plugins can destructure the log.
-  readonly info = (text: string): void => this.write({ level: 'info', source: this.#source, text });
-  readonly warn = (text: string, stack?: string): void =>
-    this.write({ level: 'warn', source: this.#source, text, stack });
+/** @param names  for a line of an attempt, the first is its pipeline's */
+function namedLine(line: WrittenLine, names: readonly string[]): LogLine {
+  const { level, text, stack, fields, origin } = line;
+  const work = origin && { pipeline: names[0] ?? '', key: origin.key, attempt: origin.attempt, message: text };
+  return { level, source: names.join(' ') || 'pipelines', text: textWithKey(line), stack, fields, work };
+}
 
-  get #source(): string {
-    return this.names.join(' ') || 'pipelines';
-  }
+/** Writes whole lines to any log. One that has only `info` and `warn` gets the fields in its text. */
+export function writerOf(log: PluginLog): WriteLine {
+  if (log instanceof LineLog) return (line) => log.writeLine(line);
+  return (line) => {
+    if (line.level === 'debug') return;
+    const text = textWithFields(textWithKey(line), line.fields);
+    if (line.level === 'info') log.info(text);
+    else log.warn(text, line.stack);
+  };
 }
 
 export const consoleLog: PluginLog = new NamedLog((line) => {
   if (line.level === 'info') guardOutput('stdout');
-  if (line.level === 'info' && logFormat() === 'text') console.log(line.text);
+  if (line.level === 'info' && logFormat() === 'text') console.log(bodyOf(line));
   else writeLog(line, line.level === 'info' ? 'log' : 'error');
 }, []);
 
@@ -50,10 +62,9 @@ export function logPluginErrors(log: PluginLog): (error: PluginError) => void {
 /** The same log with one more name. A log of another kind gets the name in front of its warnings. */
 export function namedLog(log: PluginLog, name: string): PluginLog {
   if (log instanceof NamedLog) return new NamedLog(log.write, [...log.names, name]);
-  const write: Write = ({ level, source, text, stack }) => {
-    if (level === 'info') log.info(text);
-    else log.warn(`${source}: ${text}`, stack);
-  };
+  const writeLine = writerOf(log);
+  const write: Write = (line) =>
+    writeLine(line.level === 'info' ? line : { ...line, text: `${line.source}: ${line.text}` });
   return new NamedLog(write, [name]);
 }
 

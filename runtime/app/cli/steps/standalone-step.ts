@@ -7,6 +7,7 @@
  * made, 1 for later failures.
  */
 
+import { LineLog } from '../../../../core/hooks/context-log.ts';
 import type { HookTable, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess, PluginLog, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
 import { ConfigError, messageOf, PluginError } from '../../../../core/kit/errors.ts';
@@ -14,6 +15,7 @@ import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { builtInNames } from '../../../events/pipeline/base/plugins/built-in.ts';
 import { checkOptions } from '../../../events/pipeline/base/plugins/check-options.ts';
 import { PluginLoader, pluginDeadline } from '../../../events/pipeline/base/plugins/plugin-loader.ts';
+import { writerOf } from '../../../events/shared/pipeline-log.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
 import { UsageError } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -37,10 +39,12 @@ export interface StandaloneStep<Step> {
   readonly context: StepContext;
 }
 
-const log: PluginLog = Object.freeze({
-  info: (text: string) => console.error(text),
-  warn: (text: string) => console.error(text),
-});
+const log: PluginLog = new LineLog(
+  writerOf({
+    info: (text: string) => console.error(text),
+    warn: (text: string) => console.error(text),
+  }),
+);
 
 /** @param work  its result is the exit code */
 export async function withStep<Step>(

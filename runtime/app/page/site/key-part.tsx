@@ -11,6 +11,7 @@ import { Stream } from './key-stream.js';
 import { Tasks } from './key-tasks.js';
 import { linkTo } from './route.js';
 import { RunActions } from './run-actions.js';
+import { RunLog } from './run-log.js';
 import { distanceText, Repair } from './widgets.js';
 
 interface PartProps {
@@ -64,6 +65,7 @@ export function Part({ name: key, part, hasStream }: PartProps & { readonly hasS
       {run === null && timers.length > 0 && <Timers name={key} part={part} />}
       {hasTasks && <Tasks pipeline={pipeline} name={key} areSteps={run !== null} />}
       {hasStream && <Stream pipeline={pipeline} name={key} />}
+      <RunLog part={part} />
       {run === null && entries}
     </article>
   );

@@ -364,7 +364,7 @@ async function checkHandler(
     };
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
-    const loaded = { pipeline, handler, state, declares: recipe, clock, get };
+    const loaded = { pipeline, handler, state, declares: recipe, clock, get, log: namedLog(log, `handler ${name}`) };
     return new InlineHost({ name, loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
   };
   const facts = {

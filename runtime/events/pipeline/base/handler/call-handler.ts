@@ -32,7 +32,7 @@ import { isSet, type StateChange, unlessConflict } from '../../../../../core/eve
 import { lineageOf, withPriority, withTrace } from '../../../../../core/events/tasks/lineage.ts';
 import type { EndedTask } from '../../../../../core/events/tasks/task-record.ts';
 import type { KeyAccess, KeyDeclarations, TaskAccess } from '../../../../../core/hooks/key-access.ts';
-import type { Clock, Handling, TaskHandler, Timer } from '../../../../../core/hooks/steps.ts';
+import type { Clock, Handling, PluginLog, TaskHandler, Timer } from '../../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../../core/hooks/typed-handler.ts';
 import type { ZnodeReader } from '../../../../../core/hooks/znode-definition.ts';
@@ -54,6 +54,8 @@ export interface LoadedHandler {
   readonly declares?: KeyDeclarations & { readonly tasks?: boolean | undefined };
   /** The `get` of its context, for its tasks. */
   readonly get?: ZnodeReader['get'] | undefined;
+  /** The `log` of its context, for its tasks. Default: the console. */
+  readonly log?: PluginLog;
   /** Set by its slots. */
   readonly callMain?: CallMain;
 }

@@ -23,6 +23,7 @@ import { isError } from '../../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { keepOutputFlowing } from '../../../../kit/logger.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
+import { writerOf } from '../../../shared/pipeline-log.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
@@ -173,7 +174,7 @@ class TrialThread {
     const { port1, port2: port } = new MessageChannel();
     port1.on('message', (message: ThreadMessage) => {
       if (message.type === 'watches') serveWatches(message.port, znodes);
-      if (message.type === 'lines') for (const { level, text, stack } of message.lines) log[level](text, stack);
+      if (message.type === 'lines') message.lines.forEach(writerOf(log));
     });
     const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
     return await this.#pool.run({ origin, port }, { name: 'tryLoad', transferList: [port], signal });
@@ -256,7 +257,7 @@ class PoolThread implements HandlerThread {
         if (message.carried !== null) unpackRecords(emittedIn(message.report), message.carried);
         return this.#events.onReport(message.report);
       case 'lines':
-        for (const { level, text, stack } of message.lines) log[level](text, stack);
+        message.lines.forEach(writerOf(log));
         return;
       case 'watches':
         return serveWatches(message.port, this.#parts.znodes);

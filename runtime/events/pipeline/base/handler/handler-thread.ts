@@ -14,8 +14,10 @@ import {
   unpackRecords,
 } from '../../../../../core/events/envelope/carried-record.ts';
 import { type Failure, failureOf } from '../../../../../core/events/results/failure.ts';
+import { LineLog, type WrittenLine } from '../../../../../core/hooks/context-log.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
+import { plainFields } from '../../../../../core/kit/log-fields.ts';
 import { watchGarbage } from '../../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
@@ -57,17 +59,11 @@ export interface HandlerTask {
   readonly memory: Int32Array;
 }
 
-interface HandlerLine {
-  readonly level: 'info' | 'warn';
-  readonly text: string;
-  readonly stack?: string | undefined;
-}
-
 export type ThreadMessage =
   | { readonly type: 'loaded'; readonly unit: 'event' | 'batch' }
   | { readonly type: 'not loaded'; readonly error: string }
   | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
-  | { readonly type: 'lines'; readonly lines: readonly HandlerLine[] }
+  | { readonly type: 'lines'; readonly lines: readonly WrittenLine[] }
   /** The port through which it reads and watches znodes. */
   | { readonly type: 'watches'; readonly port: MessagePort }
   /** Its caches have lost so many more items. */
@@ -193,17 +189,16 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   const { get } = watches;
   const own = { ...context, pipelineNames, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
-  return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get };
+  return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
 }
 
 /** Sends the handler's log lines ahead of the next message, or at the end of the turn. */
 class Outbox {
-  readonly log: PluginLog = {
-    info: (text) => this.#note({ level: 'info', text: String(text) }),
-    warn: (text, stack) => this.#note({ level: 'warn', text: String(text), stack }),
-  };
+  readonly log = new LineLog((line) => this.#note(line));
   readonly #port: MessagePort;
-  #lines: HandlerLine[] = [];
+  #lines: WrittenLine[] = [];
+  /** Debug lines have a limit of their own, so that they cannot crowd out an error. */
+  #counts = { debug: 0, other: 0 };
   #dropped = 0;
 
   constructor(port: MessagePort) {
@@ -215,9 +210,12 @@ class Outbox {
     this.#port.postMessage(message);
   }
 
-  #note(line: HandlerLine): void {
+  #note(line: WrittenLine): void {
     if (this.#lines.length === 0) setImmediate(() => this.#sendLines());
-    if (this.#lines.length < LOG_LINES_MAX) this.#lines.push(line);
+    const kind = line.level === 'debug' ? 'debug' : 'other';
+    this.#counts[kind] += 1;
+    if (this.#counts[kind] <= LOG_LINES_MAX)
+      this.#lines.push({ ...line, fields: line.fields && plainFields(line.fields) });
     else this.#dropped += 1;
   }
 
@@ -226,6 +224,7 @@ class Outbox {
     if (this.#dropped > 0) this.#lines.push({ level: 'warn', text: `… and ${this.#dropped} more lines` });
     this.#port.postMessage({ type: 'lines', lines: this.#lines } satisfies ThreadMessage);
     this.#lines = [];
+    this.#counts = { debug: 0, other: 0 };
     this.#dropped = 0;
   }
 }

@@ -10,10 +10,12 @@ import { plainErrorOf, taskValueText } from '../../../../../core/events/results/
 import { type AttemptEnd, attemptFailure, attemptTimeout } from '../../../../../core/events/scheduling/task-retry.ts';
 import { parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
 import { type StoredTask, valueIn } from '../../../../../core/events/tasks/task-record.ts';
+import { LineLog, type WriteLine } from '../../../../../core/hooks/context-log.ts';
 import type { TaskContext } from '../../../../../core/hooks/tasks.ts';
 import { andThen } from '../../../../../core/hooks/topic-definition.ts';
 import { TransientMap } from '../../../../../core/kit/transient-map.ts';
 import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../shared/attempt.ts';
+import { consoleLog, writerOf } from '../../../shared/pipeline-log.ts';
 import type { StartTimer } from '../../../shared/seams.ts';
 import { checkStoredState, type LoadedHandler } from './call-handler.ts';
 import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
@@ -76,6 +78,7 @@ const burst = new TaskBurst();
 export class TaskCalls {
   readonly #options: TaskCallsOptions;
   readonly #main: MainCaller;
+  readonly #writeLine: WriteLine;
   readonly #caller: Caller<TaskCall, unknown>;
   readonly #attempts = new TransientMap<number, TaskAttempt>();
   /** The tickets of the calls that wait in the burst, by call. */
@@ -85,6 +88,7 @@ export class TaskCalls {
   constructor(options: TaskCallsOptions, main: MainCaller) {
     this.#options = options;
     this.#main = main;
+    this.#writeLine = writerOf(options.loaded.log ?? consoleLog);
     this.#activity = new TaskActivity(options.name ?? 'a handler');
     this.#caller = {
       kind: 'task',
@@ -154,7 +158,7 @@ export class TaskCalls {
     if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');
     const { task, resumed } = attempt.work.message;
     const { id, name, key } = task;
-    const context: TaskContext & Pick<LoadedHandler, 'get'> = {
+    const context: TaskContext & Pick<LoadedHandler, 'get' | 'log'> = {
       id,
       signal: attempt.signal,
       attempt: task.attempt,
@@ -164,6 +168,7 @@ export class TaskCalls {
       checkpoint: (value) => this.#writesOf(attempt).checkpoint(value),
       write: (chunk) => this.#writesOf(attempt).write(chunk),
       get,
+      log: new LineLog(this.#writeLine, key, task.attempt),
     };
     return handler.runTask({ name, key, data: valueIn(task.data) }, context);
   }

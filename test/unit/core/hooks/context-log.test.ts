@@ -1,0 +1,73 @@
+/** What the arguments of a log call become, and how the console prints them. */
+
+import { mock } from 'node:test';
+import { type ContextLog, LineLog, type WrittenLine } from '../../../../core/hooks/context-log.ts';
+import { plainFields } from '../../../../core/kit/log-fields.ts';
+import { consoleLog, namedLog, writerOf } from '../../../../runtime/events/shared/pipeline-log.ts';
+import { setLogFormat } from '../../../../runtime/kit/logger.ts';
+import { assert, suite } from '../../../support/suite.ts';
+
+const t = suite('hooks/context-log');
+
+t('a message takes fields or an error on either side, and a stack after it', () => {
+  const lines: WrittenLine[] = [];
+  const log: ContextLog = new LineLog((line) => void lines.push(line));
+  const err = new Error('down');
+  log.info({ to: 1 }, 'a');
+  log.info('b', { to: 1 });
+  log.warn('c', 'the stack');
+  log.error('d', err);
+  log.error({ err }, 'e');
+  log.error(err);
+  log.info(new URL('file:///f'));
+  assert.equal(
+    lines.map(({ text, fields, stack }) => [text, fields, stack?.split('\n')[0]]),
+    [
+      ['a', { to: 1 }, undefined],
+      ['b', { to: 1 }, undefined],
+      ['c', undefined, 'the stack'],
+      ['d', { err }, 'Error: down'],
+      ['e', { err }, 'Error: down'],
+      ['down', { err }, 'Error: down'],
+      ['file:///f', undefined, undefined],
+    ],
+  );
+});
+
+t('a field that is no JSON leaves a note, and spoils no other field', () => {
+  const loop: unknown[] = [];
+  loop.push(loop);
+  const broken = { toJSON: () => JSON.parse('{') };
+  assert.equal(
+    plainFields({ loop, broken, id: 7n, rows: Array(1001).fill(0), body: Buffer.alloc(3), at: new Date(0) }),
+    {
+      loop: ['[circular]'],
+      broken: '[unreadable]',
+      id: '7',
+      rows: '[too large]',
+      body: '[3 bytes]',
+      at: '1970-01-01T00:00:00.000Z',
+    },
+  );
+});
+
+t('the console prints fields in both formats, and no debug lines', () => {
+  const printed: string[] = [];
+  const log = new LineLog(writerOf(namedLog(consoleLog, 'mail')), 'k', 2);
+  for (const name of ['log', 'error'] as const) mock.method(console, name, (text: string) => printed.push(text));
+  try {
+    for (const format of ['text', 'json'] as const) {
+      setLogFormat(format);
+      log.debug('hidden');
+      log.info({ level: 'gold' }, 'sent');
+    }
+  } finally {
+    mock.restoreAll();
+    setLogFormat('text');
+  }
+  assert.is(printed[0], 'key "k": sent {"pipeline":"mail","key":"k","attempt":2,"level":"gold"}');
+  const { level, _level, pipeline, key, attempt } = JSON.parse(printed[1] ?? '');
+  assert.equal([level, _level, pipeline, key, attempt], [30, 'gold', 'mail', 'k', 2]);
+});
+
+t.run();
