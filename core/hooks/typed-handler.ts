@@ -184,13 +184,17 @@ export function withTopicNames(result: unknown): Maybe<unknown> {
 function withRequestTopics(result: unknown): Maybe<unknown> {
   if (!isRecord(result) || !isRecord(result.tasks)) return result;
   const { tasks } = result;
-  const typed = Object.entries(tasks).filter(([, setting]) => isTyped(propertiesOf(setting).request));
-  if (typed.length === 0) return result;
+  if (!Object.values(tasks).some(hasTypedRequest)) return result;
+  const typed = Object.entries(tasks).filter(([, setting]) => hasTypedRequest(setting));
   const named = ([name, setting]: [string, unknown]) =>
     andThen(withTopicName(propertiesOf(setting).request), (request) => [name, { ...propertiesOf(setting), request }]);
   return refusing('a request', () =>
     andThen(mapInOrder(typed, named), (all) => ({ ...result, tasks: { ...tasks, ...Object.fromEntries(all) } })),
   );
+}
+
+function hasTypedRequest(setting: unknown): boolean {
+  return isTyped(propertiesOf(setting).request);
 }
 
 function withTopicName(one: unknown): Maybe<unknown> {

@@ -337,7 +337,8 @@ function readGiven<Shape extends Fields>(
   if (given === undefined) return undefined;
   const values: Record<string, unknown> = {};
   const issuesMax = issues.length + ISSUES_MAX;
-  for (const name of Object.keys(given)) {
+  for (const name in given) {
+    if (!Object.hasOwn(given, name)) continue;
     if (issues.length >= issuesMax) return undefined;
     const found = given[name];
     const at = path.concat(name);

@@ -4,9 +4,14 @@
  * V8 links each table that a Map has outgrown to the next one. Once one of them is in the old generation, all later tables survive until
  * a full collection, and so does everything that they held. So new entries go to a new Map whenever the one before the last is empty.
  */
+
+/** A new Map for every entry would cost more than it saves. */
+const DELETES_PER_MAP = 16;
+
 export class TransientMap<Key, Value extends object> {
   #older = new Map<Key, Value>();
   #newer = new Map<Key, Value>();
+  #deletes = 0;
 
   get(key: Key): Value | undefined {
     return this.#newer.get(key) ?? this.#older.get(key);
@@ -18,7 +23,9 @@ export class TransientMap<Key, Value extends object> {
 
   delete(key: Key): void {
     if (!this.#older.delete(key)) this.#newer.delete(key);
-    if (this.#older.size > 0) return;
+    this.#deletes += 1;
+    if (this.#older.size > 0 || this.#deletes < DELETES_PER_MAP) return;
+    this.#deletes = 0;
     this.#older = this.#newer;
     this.#newer = new Map();
   }

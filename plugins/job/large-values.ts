@@ -15,6 +15,7 @@ const SMALL_BYTES = 32 << 10;
  * @returns the entries to write, and null for those that it no longer needs
  */
 export function moveLargeValues(record: JobRecord, before: Loaded): Record<string, Value | null> {
+  if (before.oldEntries === undefined && isInline(before.record) && isSmall(record, before.record)) return {};
   // A job that was just converted has stored none of its values in this form.
   const stored = before.oldEntries === undefined ? valuesIn(before.record) : [];
   const entries: Record<string, Value | null> = { ...before.oldEntries };
@@ -39,6 +40,22 @@ export function moveLargeValues(record: JobRecord, before: Loaded): Record<strin
   const needed = valuesIn(record).map(({ entry }) => entry);
   for (const { entry } of stored) if (entry !== undefined && !needed.includes(entry)) entries[entry] = null;
   return entries;
+}
+
+/** The usual job has only its data and its result, and no entry for them. */
+function isInline(record: JobRecord | undefined): boolean {
+  const job = record?.job;
+  if (record?.next !== undefined || job?.checkpoint !== undefined) return false;
+  return job?.start.data.entry === undefined && job?.result?.entry === undefined;
+}
+
+function isSmall(record: JobRecord, before: JobRecord | undefined): boolean {
+  const { job } = record;
+  return isInline(record) && fits(job?.start.data, before?.job?.start.data) && fits(job?.result, before?.job?.result);
+}
+
+function fits(given: Value | undefined, stored: Value | undefined): boolean {
+  return given === undefined || given === stored || plainSizeOf(given) <= INLINE_CHARS_MAX;
 }
 
 /** Estimates the memory of a call. Parsed JSON takes about three times its text, and an attempt has a copy of each value. */

@@ -12,6 +12,22 @@ import { HANDLE_SOURCE } from '../runs/ids.ts';
 import type { Calls, Job, JobRecord, Start } from './record.ts';
 
 const USUAL_TYPE = 'start';
+/** The fields that each conversion handles by name. */
+const LONG_FIELDS = new Set(['phase', 'number', 'start', 'startedAtMs', 'endedAtMs', 'run', 'task', 'result']);
+const SHORT_FIELDS = new Set([
+  'phase',
+  'number',
+  'id',
+  'offset',
+  'event',
+  'data',
+  'atMs',
+  'ms',
+  'run',
+  'task',
+  'result',
+]);
+const ATTRIBUTES = new Set(['specversion', 'id', 'source', 'type', 'partitionkey', 'time']);
 
 export interface StoredRecord extends Omit<JobRecord, 'job'> {
   readonly job?: ShortJob | Job | undefined;
@@ -45,8 +61,9 @@ export function isStoredRecord(state: unknown): state is StoredRecord {
 
 export function storedOf(record: JobRecord, key: string): StoredRecord {
   if (record.job === undefined) return record;
-  const { number, start, startedAtMs, endedAtMs, run, ...rest } = record.job;
-  const job: ShortJob = Object.assign(rest, {
+  const { phase, number, start, startedAtMs, endedAtMs, run, task, result } = record.job;
+  const job: ShortJob = {
+    phase,
     number: unless(0, number),
     id: start.id,
     offset: start.offset,
@@ -55,22 +72,36 @@ export function storedOf(record: JobRecord, key: string): StoredRecord {
     atMs: startedAtMs,
     ms: endedAtMs === undefined ? undefined : endedAtMs - startedAtMs,
     run: shortRunOf(run, usualRun(startedAtMs, endedAtMs)),
-  });
-  return { ...record, job };
+    task,
+    result,
+  };
+  return { ...record, job: withRest(job, record.job, LONG_FIELDS) };
 }
 
 export function recordOf(stored: StoredRecord, key: string): JobRecord {
   if (stored.job === undefined || 'start' in stored.job) return { ...stored, job: stored.job };
-  const { number = 0, id, offset, event, data, atMs, ms, run, ...rest } = stored.job;
+  const { phase, number = 0, id, offset, event, data, atMs, ms, run, task, result } = stored.job;
   const endedAtMs = ms === undefined ? undefined : atMs + ms;
-  const job: Job = Object.assign(rest, {
+  const job: Job = {
+    phase,
     number,
     start: { id, offset, event: eventOf(event, key, atMs), data },
     startedAtMs: atMs,
     endedAtMs,
     run: run === null ? undefined : (run ?? usualRun(atMs, endedAtMs)),
-  });
-  return { ...stored, job };
+    task,
+    result,
+  };
+  return { ...stored, job: withRest(job, stored.job, SHORT_FIELDS) };
+}
+
+/** Adds the fields that both forms have in common. The usual job has no more, and `...rest` would cost it several times as much. */
+function withRest<Form extends object>(form: Form, source: object, converted: ReadonlySet<string>): Form {
+  for (const name in source) {
+    const value: unknown = converted.has(name) ? undefined : Reflect.get(source, name);
+    if (value !== undefined) Reflect.set(form, name, value);
+  }
+  return form;
 }
 
 /** The calls of a job that is queued at its start, and succeeds in its first attempt. */
@@ -85,30 +116,28 @@ function shortRunOf(run: Calls | undefined, usual: Calls): ShortJob['run'] {
 }
 
 function hasFieldsOf(one: object, other: object): boolean {
-  return Object.keys(other).every((name) => Reflect.get(one, name) === Reflect.get(other, name));
+  for (const name in other) if (Reflect.get(one, name) !== Reflect.get(other, name)) return false;
+  return true;
 }
 
 function shortEventOf(event: CloudEvent, key: string, atMs: number): ShortEvent {
-  const { specversion: _, source, type, partitionkey = null, time, ...rest } = event;
-  return Object.assign(rest, {
+  const { id, source, type, partitionkey = null, time } = event;
+  const short = {
+    id,
     source: unless(HANDLE_SOURCE, source),
     type: unless(USUAL_TYPE, type),
     partitionkey: unless(key, partitionkey),
     time: time && shortTimeOf(time, atMs),
-  });
+  };
+  return withRest(short, event, ATTRIBUTES);
 }
 
 function eventOf(short: ShortEvent, key: string, atMs: number): CloudEvent {
-  const { id, source = HANDLE_SOURCE, type = USUAL_TYPE, partitionkey = key, time, ...rest } = short;
-  return {
-    specversion: '1.0',
-    id,
-    source,
-    ...(time !== undefined && { time: timeOf(time, atMs) }),
-    type,
-    ...(partitionkey !== null && { partitionkey }),
-    ...rest,
-  };
+  const { id, source = HANDLE_SOURCE, type = USUAL_TYPE, partitionkey = key, time } = short;
+  const event: { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] } = { specversion: '1.0', id, source, type };
+  if (time !== undefined) event.time = timeOf(time, atMs);
+  if (partitionkey !== null) event.partitionkey = partitionkey;
+  return withRest(event, short, ATTRIBUTES);
 }
 
 /** A time stays a string if a number would change it, as with a time zone or microseconds. */

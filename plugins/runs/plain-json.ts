@@ -22,8 +22,9 @@ export function plainSizeOf(value: unknown, depth = 0): number {
 
 function sizeOfString(text: string): number {
   let bytes = Buffer.byteLength(text) + '""'.length;
-  for (const char of text.match(ESCAPED) ?? [])
-    bytes += SHORT_ESCAPES.includes(char) ? 1 : '\\u0000'.length - Buffer.byteLength(char);
+  const escaped = text.match(ESCAPED);
+  if (escaped === null) return bytes;
+  for (const char of escaped) bytes += SHORT_ESCAPES.includes(char) ? 1 : '\\u0000'.length - Buffer.byteLength(char);
   return bytes;
 }
 
@@ -38,7 +39,8 @@ function sizeOfList(list: readonly unknown[], depth: number): number {
 
 function sizeOfFields(fields: object, depth: number): number {
   let bytes = '{'.length;
-  for (const [name, value] of Object.entries(fields)) {
+  for (const name in fields) {
+    const value: unknown = Reflect.get(fields, name);
     if (value === undefined) continue;
     bytes += sizeOfString(name) + plainSizeOf(value, depth) + ':,'.length;
     if (Number.isNaN(bytes)) break;
@@ -70,7 +72,9 @@ export function promiseIn(value: unknown, path: string, seen = new Set<object>()
   if (typeof Reflect.get(value, 'toJSON') === 'function' || ArrayBuffer.isView(value)) return null;
   if (typeof Reflect.get(value, 'then') === 'function') return path;
   seen.add(value);
-  for (const [name, inner] of Object.entries(value)) {
+  for (const name of Object.keys(value)) {
+    const inner: unknown = Reflect.get(value, name);
+    if (typeof inner !== 'object') continue;
     const found = promiseIn(inner, `${path}.${name}`, seen, depth + 1);
     if (found !== null) return found;
   }

@@ -3,7 +3,7 @@
  * them. So an error can say how to repeat the call, and the key then recognizes the repeat.
  */
 
-import { randomBytes, randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { propertiesOf } from './errors.ts';
 import { digestOf } from './ids.ts';
 
@@ -13,6 +13,7 @@ const REFUSALS: readonly unknown[] = ['TypeError', 'RangeError', 'EventDataError
 let idPrefix: string | undefined;
 let idCount = 0;
 let lastKeyTime = 0;
+let unusedDigits = '';
 
 /** An id is short, because each job's record has one. */
 export function newId(): string {
@@ -25,7 +26,7 @@ export function newId(): string {
 export function keyFor(id: string | undefined): string {
   if (id !== undefined) return digestOf(id);
   lastKeyTime = Math.max(lastKeyTime + 1, 1000 * Date.now());
-  return `${lastKeyTime.toString(36).padStart(11, '0')}-${randomUUID().slice(-12)}`;
+  return `${lastKeyTime.toString(36).padStart(11, '0')}-${randomDigits()}`;
 }
 
 /** Adds a call's key and id to its error, unless we know that nothing was stored. */
@@ -51,4 +52,12 @@ function copyOfError(error: object): Error {
     if (value !== undefined) Object.defineProperty(copy, name, { value, writable: true, configurable: true });
   }
   return Object.setPrototypeOf(copy, Object.getPrototypeOf(error));
+}
+
+/** Twelve hex digits. They are drawn in bulk, because each call for random bytes is slow. */
+function randomDigits(): string {
+  if (unusedDigits === '') unusedDigits = randomBytes(6 * 128).toString('hex');
+  const digits = unusedDigits.slice(0, 12);
+  unusedDigits = unusedDigits.slice(12);
+  return digits;
 }

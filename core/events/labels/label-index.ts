@@ -26,6 +26,10 @@ export function keyAt(position: string): string {
   return position.replace(/^"(?:[^"\\]|\\.)*"/, '');
 }
 
+function labelsIn(text: string): Labels {
+  return text === '' ? {} : JSON.parse(text);
+}
+
 export class LabelIndex {
   readonly #store: OrderedStore;
   readonly #counts: StoredCounts;
@@ -50,7 +54,7 @@ export class LabelIndex {
     const kept = this.#changed.size - count;
     for (const [key, { before, after }] of this.#changed) {
       if (this.#changed.size <= kept) break;
-      this.#write(key, JSON.parse(before || '{}'), JSON.parse(after || '{}'));
+      this.#write(key, labelsIn(before), labelsIn(after));
       this.#changed.delete(key);
     }
     this.#counts.flush();
@@ -110,10 +114,12 @@ export class LabelIndex {
   }
 
   #set(key: string, name: string, value: string, sign: 1 | -1): void {
-    const label = json(name) + json(value);
+    const quoted = json(name);
+    const label = quoted + json(value);
     if (sign > 0) this.#store.add(`L${label}${key}`, '');
     else this.#store.set(`L${label}${key}`, null);
-    if (sign > 0) this.#store.set(`A${json(name)}${key}`, value);
+    // Most labels are new, and `add` is cheaper.
+    if (sign > 0 && !this.#store.add(`A${quoted}${key}`, value)) this.#store.set(`A${quoted}${key}`, value);
     this.#counts.add(label, sign);
   }
 }

@@ -23,10 +23,18 @@ export type LabelFilter = Readonly<Record<string, string | true>>;
 export function parseLabels(settings: unknown): Labels | undefined {
   if (settings === null) return undefined;
   if (!hasFields(settings)) throw new TypeError('labels: expected an object with a string for each name, or null');
-  const names = Object.keys(settings).filter((name) => settings[name] !== undefined && settings[name] !== null);
-  if (names.length > LABELS_MAX) throw new RangeError(`labels: a key may have ${LABELS_MAX}, found ${names.length}`);
-  if (names.length === 0) return undefined;
-  return Object.fromEntries(names.map((name) => [name, checkLabel(name, settings[name])]));
+  const labels: Record<string, string> = {};
+  let count = 0;
+  for (const name of Object.keys(settings)) {
+    if (settings[name] === undefined || settings[name] === null) continue;
+    const value = checkLabel(name, settings[name]);
+    // An assignment would ignore this name.
+    if (name === '__proto__') Object.defineProperty(labels, name, { value, enumerable: true });
+    else labels[name] = value;
+    count += 1;
+  }
+  if (count > LABELS_MAX) throw new RangeError(`labels: a key may have ${LABELS_MAX}, found ${count}`);
+  return count === 0 ? undefined : labels;
 }
 
 function checkLabel(name: string, value: unknown): string {

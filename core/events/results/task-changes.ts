@@ -66,12 +66,13 @@ export function taskChangesOf(
   identify: Identify,
 ): readonly TaskChange[] {
   if (!hasFields(settings)) throw new RefusedError('tasks: expected an object with a setting or null for each name');
-  const named = Object.entries(settings).filter(([, setting]) => setting !== undefined);
+  const named = Object.keys(settings).filter((name) => settings[name] !== undefined);
   if (named.length > TASKS_MAX)
     throw new RefusedError(
       `tasks: one result names ${named.length}, more than ${TASKS_MAX}: start the rest from onTask`,
     );
-  return named.map(([name, setting]) => {
+  return named.map((name) => {
+    const setting = settings[name];
     if (name.length > NAME_MAX)
       throw new RefusedError(`tasks: a name has ${name.length} characters, more than ${NAME_MAX}`);
     const at = `tasks.${name}`;
@@ -79,26 +80,32 @@ export function taskChangesOf(
     if (!hasFields(setting)) throw new RefusedError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     if (typeof setting.redrive === 'boolean' && Object.keys(setting).length === 1)
       return { name, task: null, redrives: setting.redrive };
-    const { progress, resumes, ...rest } = setting;
-    const parsed = parseSetting(at, from === 'setState' ? rest : { ...rest, progress });
+    checkNames(at, setting, from);
+    const { progress, resumes, request, eager } = setting;
+    const parsed = parseSetting(at, setting);
     if (progress === undefined) {
-      const task = merged(parsed, identify(name, rest.request));
+      const task = merged(parsed, identify(name, request));
       if (resumes === true) return { name, task, resumes };
-      return rest.eager === true ? { name, task, isEager: true } : { name, task };
+      return eager === true ? { name, task, isEager: true } : { name, task };
     }
-    const sent = rest.request !== undefined && { request: read(SENT_REQUEST, rest.request, `${at}.request`) };
+    const sent = request !== undefined && { request: read(SENT_REQUEST, request, `${at}.request`) };
     const { origin, ...reached } = propertiesOf(progress);
     const task = { ...parsed, ...sent, ...identify(name, undefined), ...parseOrigin(`${at}.progress.origin`, origin) };
     return { name, task, imported: parseProgress(`${at}.progress`, reached) };
   });
 }
 
+function checkNames(at: string, setting: Readonly<Record<string, unknown>>, from: 'handler' | 'setState'): void {
+  for (const name of Object.keys(setting)) {
+    const isKnown = NAMES.includes(name) || name === 'resumes' || (name === 'progress' && from === 'setState');
+    if (!isKnown && setting[name] !== undefined) throw new RefusedError(`${at}.${name}: ${unknownKey(name, NAMES)}`);
+  }
+}
+
 function parseSetting(
   at: string,
   setting: Readonly<Record<string, unknown>>,
 ): Pick<NewTask, 'data' | 'timeoutMs' | 'retry' | 'limiter'> {
-  const unknown = Object.keys(setting).find((name) => !NAMES.includes(name) && setting[name] !== undefined);
-  if (unknown !== undefined) throw new RefusedError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
   const { data, timeoutMs, retry = {}, limiter, eager = false, request } = setting;
   if (typeof eager !== 'boolean') throw new RefusedError(`${at}.eager: expected true or false`);
   if (request !== undefined && eager) throw new RefusedError(`${at}.eager: a request is sent with its commit`);

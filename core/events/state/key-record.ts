@@ -73,24 +73,41 @@ export function parseKeyRecord(text: string | null): KeyRecord {
   return setBy.length === 0 ? record : Object.assign(record, { setBy: new Map(setBy) });
 }
 
+/** Like `parseKeyRecord(text).state`, but does not parse the labels. */
+export function parseState(text: string | null): unknown {
+  if (text === null) return undefined;
+  const labels = labelsTextOf(text);
+  const parts = labels === '' ? text : `${text.slice(0, -`,${labels},${labels.length}]`.length)}]`;
+  return JSON.parse(parts)[1] ?? undefined;
+}
+
 /** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
 export function keyRecordText(record: KeyRecord, onDropped?: OnDropped, max = KEY_RECORD_MAX): string | null {
   const { state, timers, dead, setBy, labels } = record;
   if (state === undefined && timers.length + dead.length === 0 && labels === undefined) return null;
-  const rows = timers.map((timer) => rowOf(timer, setBy?.get(timer.name)));
-  const parts = [timers[0]?.atMs ?? null, state ?? null, rows, dead.map((timer) => rowOf(timer))];
-  if (labels === undefined && dead.length === 0) parts.length = timers.length > 0 ? 3 : 2;
-  const text = withLabels(losslessJson(parts, 'state and timers', onDropped), labels);
+  let text = `[${timers[0]?.atMs ?? null},${jsonOf(state, onDropped)}`;
+  const hasDeadPart = dead.length > 0 || labels !== undefined;
+  if (hasDeadPart || timers.length > 0) text += `,${timersText(timers, setBy, onDropped)}`;
+  if (hasDeadPart) text += `,${timersText(dead, undefined, onDropped)}`;
+  if (labels !== undefined) {
+    const labelsText = JSON.stringify(labels);
+    text += `,${labelsText},${labelsText.length}`;
+  }
+  text += ']';
   if (text.length <= max) return text;
   // The limit is all the handler's. Its timers are then identified by their times.
   if (setBy !== undefined) return keyRecordText({ ...record, setBy: undefined }, onDropped, max);
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
 }
 
-function withLabels(parts: string, labels: Labels | undefined): string {
-  if (labels === undefined) return parts;
-  const text = JSON.stringify(labels);
-  return `${parts.slice(0, -1)},${text},${text.length}]`;
+function timersText(timers: readonly KeyTimer[], setBy: KeyRecord['setBy'], onDropped: OnDropped | undefined): string {
+  if (timers.length === 0) return '[]';
+  const rows = timers.map((timer) => rowOf(timer, setBy?.get(timer.name)));
+  return jsonOf(rows, onDropped);
+}
+
+function jsonOf(part: unknown, onDropped: OnDropped | undefined): string {
+  return losslessJson(part, 'state and timers', onDropped) ?? 'null';
 }
 
 /** When the record's earliest timer is due; null if it has none. */
@@ -100,8 +117,12 @@ export function dueMsOf(text: string | null): number | null {
 
 /** The JSON of the record's labels; empty if it has none. */
 export function labelsTextOf(text: string | null): string {
-  const end = text === null ? null : /\},(\d+)\]$/.exec(text.slice(-10));
-  return text === null || end === null ? '' : text.slice(1 - end[0].length - Number(end[1]), 1 - end[0].length);
+  if (text === null) return '';
+  // Without labels, a record ends in a list, or its state follows its time.
+  const lastDigit = text.charAt(text.length - 2);
+  if (lastDigit < '0' || lastDigit > '9') return '';
+  const end = text.lastIndexOf(',');
+  return text[end - 1] === '}' ? text.slice(end - Number(text.slice(end + 1, -1)), end) : '';
 }
 
 /** The timers as an export has them: each with the trace and priority that it has inherited, as its `origin`. */
@@ -136,8 +157,8 @@ export function withChange(
   for (const name of Object.keys(settings)) {
     const setting = settings[name];
     if (setting === undefined) continue;
-    timers = without(timers, name);
-    dead = without(dead, name);
+    if (timers.length > 0) timers = without(timers, name);
+    if (dead.length > 0) dead = without(dead, name);
     if (setting === null) continue;
     const timer = parseTimer(name, setting, nowMs);
     timers = withTimer(timers, timer);
@@ -244,7 +265,7 @@ function withTimer(timers: readonly KeyTimer[], timer: KeyTimer): readonly KeyTi
 }
 
 function without(timers: readonly KeyTimer[], name: string): readonly KeyTimer[] {
-  return timers.length === 0 ? timers : timers.filter((timer) => timer.name !== name);
+  return timers.filter((timer) => timer.name !== name);
 }
 
 function includes(timers: readonly KeyTimer[], { name, atMs }: KeyTimer): boolean {

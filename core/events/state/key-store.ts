@@ -116,6 +116,8 @@ export class KeyStore {
   readonly #noteCounts: StoredCounts;
   /** By the first character of their names: whether it may have such notes. */
   readonly #noteKinds = new Map<string, boolean>();
+  /** Null: the store has to be searched. */
+  #hasTasks: boolean | null = null;
 
   constructor(store: OrderedStore, counts: RecordCounts = noRecords()) {
     this.#store = store;
@@ -302,6 +304,11 @@ export class KeyStore {
     return this.#noteKinds.get(kind) === true;
   }
 
+  get hasTasks(): boolean {
+    this.#hasTasks ??= this.#store.keys({ ...rangeOf('nj/'), limit: 1 }).length > 0;
+    return this.#hasTasks;
+  }
+
   task(ref: string): StoredTask | null {
     return this.tasks.recent(ref) ?? taskIn(this.note(ref));
   }
@@ -459,6 +466,7 @@ export class KeyStore {
     const { partition, name, text } = note;
     this.#countsOf(partition).bytes += sign * keyBytes(name, text);
     const task = isTaskNote(name) ? (this.tasks.recent(name) ?? taskIn(note)) : null;
+    if (task !== null) this.#hasTasks = sign > 0 ? true : null;
     if (task !== null) this.tasks[sign > 0 ? 'add' : 'remove'](task);
     else if (!name.startsWith('e/')) return;
     this.#noteCounts.add(task?.key ?? keyInNoteName(name) ?? '', sign);

@@ -41,16 +41,19 @@ interface Page {
   bytes: number;
   /** Where its last entry was inserted; -1 if that is unknown. */
   insertedAt: number;
+  /** Since it was last read or saved. */
+  isChanged: boolean;
 }
 
 /** Of the store alone: a release that does not know it rebuilds the store from the topic. */
-const LAYOUT = 9;
-const READABLE_LAYOUTS = [6, 7, 8, LAYOUT];
+const LAYOUT = 10;
+const READABLE_LAYOUTS = [6, 7, 8, 9, LAYOUT];
 /** A change rewrites its leaf, so scattered changes cost almost twice as much with 32. With 8, the tree gets too deep. */
 const LEAF_ENTRIES = 16;
 const BRANCH_ENTRIES = 64;
 /** A page with long keys splits earlier. */
 const PAGE_KEY_CHARS = 8192;
+const PREFIX_CHARS_MIN = 8;
 const INLINE_CHARS = 24;
 /** Estimates of the overhead in V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
 const ENTRY_BYTES = 64;
@@ -59,7 +62,20 @@ const PAGE_BYTES = 256;
 const ESCAPE = '\u0001';
 
 const entryBytes = (key: string, value: string): number => ENTRY_BYTES + key.length + value.length;
-const pageBytes = (page: Page, text: string): number => PAGE_BYTES + text.length + (ENTRY_BYTES / 2) * page.keys.length;
+
+function pageBytes({ keys }: Page, text: string, prefix: string): number {
+  return PAGE_BYTES + text.length + (ENTRY_BYTES / 2 + prefix.length) * keys.length;
+}
+
+/** A page stores this once. In an index, it is most of each key. @param keys  sorted */
+function commonPrefixOf(keys: readonly string[]): string {
+  const first = keys[0] ?? '';
+  const last = keys.at(-1) ?? '';
+  let length = 0;
+  while (length < first.length && first.charCodeAt(length) === last.charCodeAt(length)) length += 1;
+  // Joining the keys again costs time, which a short prefix is not worth.
+  return length < PREFIX_CHARS_MIN ? '' : first.slice(0, length);
+}
 
 export function parseHead(text: string): Head {
   const body = text.slice(text.indexOf(' ') + 1);
@@ -73,6 +89,10 @@ export function parseHead(text: string): Head {
 function formatHead(head: Head): string {
   const body = JSON.stringify({ format: LAYOUT, ...head });
   return `${checksum(body)} ${body}`;
+}
+
+function hasRoom(leaf: Page, key: string): boolean {
+  return leaf.keys.length < LEAF_ENTRIES && key.length <= PAGE_KEY_CHARS / LEAF_ENTRIES;
 }
 
 function isOverfull({ isLeaf, keys }: Page): boolean {
@@ -137,8 +157,7 @@ export class CheckedTree {
   get(key: string): string | null {
     const known = this.#changedValues.get(key) ?? this.#values.get(key);
     if (known !== undefined) return known;
-    let page = this.#page(this.#rootId, this.#rootSum);
-    while (!page.isLeaf) page = this.#child(page, partOf(page.keys, key));
+    const page = this.#leafOf(key);
     const index = lowerBound(page.keys, key);
     if (page.keys[index] !== key) return null;
     const value = this.#value(page, index);
@@ -168,14 +187,18 @@ export class CheckedTree {
   }
 
   add(key: string, value: string): boolean {
-    const path = this.#pathTo(key);
-    const { page: leaf, index } = path;
+    const leaf = this.#leafOf(key);
+    const index = lowerBound(leaf.keys, key);
     if (leaf.keys[index] === key) return false;
-    this.#markChanged(path);
-    insertEntry(leaf, index, key, '');
-    leaf.sums[index] = this.#putValue(leaf, index, value);
+    // Most keys of an index go to a leaf that has just changed, and has room. They need no path.
+    const path = leaf.isChanged && hasRoom(leaf, key) ? null : this.#pathTo(key);
+    const page = path?.page ?? leaf;
+    if (path !== null) this.#markChanged(path);
+    insertEntry(page, index, key, '');
+    page.sums[index] = this.#putValue(page, index, value);
     this.changedBytes += entryBytes(key, value);
-    this.#split(path, key);
+    if (path === null) page.insertedAt = index;
+    else this.#split(path, key);
     return true;
   }
 
@@ -229,9 +252,10 @@ export class CheckedTree {
     const known = sum === null ? this.#changedPages.get(id) : this.#pages.get(id);
     if (known !== undefined) return known;
     const text = this.#checked(id, sum);
-    const [isLeaf, keys, refs, sums] = JSON.parse(text);
-    const page: Page = { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1 };
-    page.bytes = pageBytes(page, text);
+    const [isLeaf, suffixes, refs, sums, prefix = ''] = JSON.parse(text);
+    const keys = prefix === '' ? suffixes : suffixes.map((suffix: string) => prefix + suffix);
+    const page: Page = { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1, isChanged: false };
+    page.bytes = pageBytes(page, text, prefix);
     this.#pages.set(id, page);
     return page;
   }
@@ -253,6 +277,12 @@ export class CheckedTree {
     else this.#values.set(key, value);
   }
 
+  #leafOf(key: string): Page {
+    let page = this.#page(this.#rootId, this.#rootSum);
+    while (!page.isLeaf) page = this.#child(page, partOf(page.keys, key));
+    return page;
+  }
+
   /** From the leaf up to the root. It changes nothing, so damage on the way leaves the tree as it was. */
   #pathTo(key: string): Step {
     let parent: Step | null = null;
@@ -270,6 +300,7 @@ export class CheckedTree {
   /** The pages above a changed one are changed too. */
   #markChanged({ id, page, parent }: Step): void {
     if ((parent === null ? this.#rootSum : parent.page.sums[parent.index]) === null) return;
+    page.isChanged = true;
     this.#changedPages.set(id, page);
     this.#pages.delete(id);
     this.changedBytes += page.bytes;
@@ -281,7 +312,7 @@ export class CheckedTree {
   }
 
   #addPage(isLeaf: boolean, keys: Page['keys'], refs: Page['refs'], sums: Page['sums']): number {
-    this.#changedPages.set(this.#nextId, { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1 });
+    this.#changedPages.set(this.#nextId, { isLeaf, keys, refs, sums, bytes: 0, insertedAt: -1, isChanged: true });
     this.changedBytes += PAGE_BYTES;
     return this.#nextId++;
   }
@@ -364,9 +395,11 @@ export class CheckedTree {
         keys[index] = child.keys[0] as string;
       }
     }
-    const text = JSON.stringify([isLeaf, keys, refs, sums]);
+    const prefix = commonPrefixOf(keys);
+    const text = JSON.stringify([isLeaf, keys.map((key) => key.slice(prefix.length)), refs, sums, prefix]);
     this.#records.set(id, text);
-    page.bytes = pageBytes(page, text);
+    page.bytes = pageBytes(page, text, prefix);
+    page.isChanged = false;
     left.bytes -= page.bytes;
     this.#changedPages.delete(id);
     this.#pages.set(id, page);

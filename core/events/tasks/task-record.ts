@@ -131,6 +131,7 @@ export interface EndedTask<Task = Pick<StoredTask, 'id' | 'name' | 'key' | 'atte
   readonly end: TaskEnd;
 }
 
+const FIRST_NUMBER = orderText(0);
 const REF = /^j\/("(?:[^"\\]|\\.)*")\/(".*")\/\w+$/s;
 
 export function isTaskNote(name: string): boolean {
@@ -147,8 +148,14 @@ export function refRange(key: string, name: string): { readonly from: string; re
   return { from: `${stem}/`, before: `${stem}0` };
 }
 
+/** The same range, from one of its refs. */
+export function rangeOfRef(ref: string): ReturnType<typeof refRange> {
+  const from = ref.slice(0, -ORDER_DIGITS);
+  return { from, before: `${from.slice(0, -1)}0` };
+}
+
 export function firstRef(key: string, name: string): string {
-  return refRange(key, name).from + orderText(0);
+  return refRange(key, name).from + FIRST_NUMBER;
 }
 
 export function nextRef(ref: string): string {

@@ -188,8 +188,12 @@ export class Backlog {
 
   /** Those that have events. */
   #homes(matches = this.#isOwn): number[] {
-    const homes = Object.keys(this.#options.store.counts.partitions).map(Number);
-    return homes.filter((home) => this.#countsOf(home).events > 0 && matches(home));
+    const homes: number[] = [];
+    for (const name of Object.keys(this.#options.store.counts.partitions)) {
+      const home = Number(name);
+      if (this.#countsOf(home).events > 0 && matches(home)) homes.push(home);
+    }
+    return homes;
   }
 
   #countsOf(home: number): { readonly events: number; readonly bytes: number } {

@@ -133,8 +133,8 @@ export class Rotation<Work> {
   /** The lane that is next. It may turn out to be empty. @param full  limiters without room, whose lanes keep their places */
   first(elapsedMs: number, full: readonly Lane['limiter'][] = []): OpenLane<Work> | null {
     let best: OpenLane<Work> | null = null;
-    for (const [limiter, lists] of this.#listed) {
-      const lane = full.includes(limiter) ? null : this.#firstIn(lists, elapsedMs);
+    for (const limiter of this.#listed.keys()) {
+      const lane = full.includes(limiter) ? null : this.#firstIn(this.#listed.get(limiter) ?? [], elapsedMs);
       if (best === null || (lane !== null && (lane.priority - best.priority || lane.place - best.place) < 0))
         best = lane;
     }

@@ -8,7 +8,7 @@
 import { failureOf, RefusedError } from '../../../../../core/events/results/failure.ts';
 import { plainErrorOf, taskValueText } from '../../../../../core/events/results/task-changes.ts';
 import { type AttemptEnd, attemptFailure, attemptTimeout } from '../../../../../core/events/scheduling/task-retry.ts';
-import { parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
+import { parseState } from '../../../../../core/events/state/key-record.ts';
 import { type StoredTask, valueIn } from '../../../../../core/events/tasks/task-record.ts';
 import { LineLog, type WriteLine } from '../../../../../core/hooks/context-log.ts';
 import type { TaskContext } from '../../../../../core/hooks/tasks.ts';
@@ -147,7 +147,7 @@ export class TaskCalls {
 
   #readState(call: TaskCall): unknown {
     const { record, task } = call.message;
-    const checked = checkStoredState(this.#options.loaded.state, parseKeyRecord(record).state, task.key);
+    const checked = checkStoredState(this.#options.loaded.state, parseState(record), task.key);
     return andThen(checked, (state) => {
       call.state = state;
     });

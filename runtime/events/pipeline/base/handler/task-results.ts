@@ -59,7 +59,8 @@ export function withTasks(
   const { tasks: settings, state, stream, priority: named } = propertiesOf(returned);
   const checked = stream === null ? { ...given, result: { ...given.result, clearsStream: true as const } } : given;
   if (settings === undefined) return checked;
-  const [cause, lineage] = [call.cause(), call.lineage ?? {}];
+  const cause = call.cause();
+  const lineage = call.lineage ?? {};
   const events = [...(checked.result.events ?? [])];
   const changes = taskChangesOf(settings, from, (name, request) => {
     checkKeyLength(call.key);

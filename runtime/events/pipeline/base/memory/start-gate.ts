@@ -8,7 +8,7 @@
 import { estimateBytes, type StateView } from '../../../../../core/events/entries/state-view.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { SlowStart } from '../../../../../core/events/scheduling/slow-start.ts';
-import { parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
+import { parseState } from '../../../../../core/events/state/key-record.ts';
 import type { EndedTask, StoredTask } from '../../../../../core/events/tasks/task-record.ts';
 import type { WorkAccount } from '../../../../../core/kit/memory-budget.ts';
 import type { Seams } from '../../../shared/seams.ts';
@@ -181,7 +181,7 @@ export class StartGate {
     // The length tells if another process has changed the record.
     if (known?.chars === record.length) return known.bytes;
     try {
-      const bytes = estimateBytes(view, parseKeyRecord(record).state);
+      const bytes = estimateBytes(view, parseState(record));
       this.onRecord(key, record, bytes);
       return bytes;
     } catch {

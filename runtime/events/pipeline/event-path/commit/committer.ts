@@ -228,11 +228,11 @@ export class Committer implements Commits, HeldCommits {
     const paths = new Set<string>();
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
       const { result } = next;
-      for (const { path } of result.znodes ?? []) paths.add(path);
+      if (result.znodes !== undefined) for (const { path } of result.znodes) paths.add(path);
       let records = next.type === 'records' ? next.writer.countOf(next) : 0;
       for (const part of parts) records += part.countOf(next);
       let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, records);
-      for (const { topic } of result.events ?? []) isFitting &&= fits(topic, 1);
+      if (result.events !== undefined) for (const { topic } of result.events) isFitting &&= fits(topic, 1);
       if (letters.place !== null) isFitting &&= fits(letters.place.name, lettersOf(next).length);
       if (result.replies !== undefined) isFitting &&= fits(replies.topic, result.replies.length);
       if (!isFitting && group.length > 0) break;
@@ -316,14 +316,8 @@ export class Committer implements Commits, HeldCommits {
     const hasEffects =
       znodes.length > 0 || publishes.length > 0 || (isStored && kind === 'durable') || group.some(hasReplies);
     const hasOffsets = hasEffects && intake.subscription.isTransactional;
+    if (hasOffsets) for (const commit of group) addOffsets(commit, draft);
     const [settles, guards] = hasOffsets ? [draft.settles, draft.guards] : [[], new Set<number>()];
-    for (const commit of hasOffsets ? group : []) {
-      for (const partition of batchOf(commit)?.staged?.partitions ?? []) guards.add(partition);
-      for (const event of commit.events) {
-        if (event.hasCredit) settles.push(event.delivery);
-        else guards.add(event.partition);
-      }
-    }
     const isCurrent = (): boolean => {
       intake.dropReassigned();
       return !group.some(isDiscarded) && draft.conditions.every((holds) => holds());
@@ -349,9 +343,9 @@ export class Committer implements Commits, HeldCommits {
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
     for (const commit of group) {
       if (commit.result.tasks !== undefined) this.#options.address(commit);
-      for (const effect of commit.result.znodes ?? []) znodes.push(effect);
-      for (const event of commit.result.events ?? []) emitted.push(event);
-      for (const letter of lettersOf(commit)) lost.push(letter);
+      append(znodes, commit.result.znodes);
+      append(emitted, commit.result.events);
+      append(lost, lettersOf(commit));
     }
     const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline);
     if (typeof emission === 'string') throw new Error(emission);
@@ -455,7 +449,8 @@ export class Committer implements Commits, HeldCommits {
       this.settle(unsettled);
     }
     listener().onCommitted(commits);
-    for (const { result } of commits) for (const reply of result.replies ?? []) replies.deliver(reply);
+    for (const { result } of commits)
+      if (result.replies !== undefined) for (const reply of result.replies) replies.deliver(reply);
   }
 
   #follow(queue: unknown, publish: () => Promise<void>, finish: () => void): void {
@@ -476,6 +471,20 @@ export class Committer implements Commits, HeldCommits {
     if (lost.length + undeliverable.length > 0)
       await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // closed
   }
+}
+
+/** An event without an offset to commit guards its partition instead. */
+function addOffsets(commit: Commit, { settles, guards }: Draft): void {
+  const partitions = batchOf(commit)?.staged?.partitions;
+  if (partitions !== undefined) for (const partition of partitions) guards.add(partition);
+  for (const event of commit.events) {
+    if (event.hasCredit) settles.push(event.delivery);
+    else guards.add(event.partition);
+  }
+}
+
+function append<Item>(list: Item[], more: readonly Item[] | undefined): void {
+  if (more !== undefined) for (const item of more) list.push(item);
 }
 
 function requireResults({ events }: Commit): void {

@@ -136,7 +136,7 @@ export class EagerStarts implements CommitPart {
     if (intake.store.isShared || (seams.clock.isVirtual && !seams.holdsCommits)) return null;
     const task = records.firstTask(addressOf(commit.events), change.name, change.task);
     // The task must be its key's first with this name. A later one may abort an earlier task, which must not start meanwhile.
-    const isFirst = () => intake.scheduler.isAlone(event) && records.lastRefOf(task.key, task.name) === undefined;
+    const isFirst = () => intake.scheduler.isAlone(event) && records.isFirst(task);
     if (intake.store.mirror.attempt(isFirst) !== true) return null;
     return this.#waiting.size === 0 || !needsSorting(task, intake) ? task : null;
   }
@@ -210,10 +210,19 @@ export class EagerStarts implements CommitPart {
     const { intake } = this.#options;
     const first = this.#firstWaiting;
     if (elapsedMs >= this.#waitUntilMs || first === null || needsSorting(first, intake)) return false;
+    if (this.#holdsUpTimer(first)) return false;
     let stored = 0;
     for (const { tasks } of Object.values(intake.store.mirror.counts.partitions))
       stored += (tasks?.open ?? 0) - (tasks?.delayed ?? 0);
     return stored <= STORED_MAX && !intake.mayHoldUpPriority;
+  }
+
+  /** A due timer waits until the events before it are read, and storing their tasks is the quickest way there. */
+  #holdsUpTimer({ home }: StoredTask): boolean {
+    const { intake, seams } = this.#options;
+    const { timers } = intake.scheduler;
+    if (timers.overdueTimersIn(home) === 0) return false;
+    return (timers.overdue?.dueMs ?? Infinity) < seams.clock.now() - HOLD_MS.long;
   }
 
   /** Lets the key's held result go to the store, if it has one. */

@@ -14,6 +14,7 @@ import {
   isOpen,
   type NewTask,
   nextRef,
+  rangeOfRef,
   rebalanceNoteName,
   refRange,
   type StoredTask,
@@ -124,18 +125,25 @@ export class TaskRecords implements CommitPart {
     for (const change of tasks ?? []) this.#change(addressOf(events), change, draft, events[0]?.delivery.isUncertain);
   }
 
-  /** Of the key's committed tasks of this name. */
-  lastRefOf(key: string, name: string): string | undefined {
-    return this.#lastRefIn(refRange(key, name));
+  /** Whether any task is committed. While all tasks run in one pass, this saves three searches for each. */
+  get hasStored(): boolean {
+    return this.#intake.store.mirror.read((records) => records.hasTasks);
+  }
+
+  /** Whether the key has no committed task of this one's name. @param task  from `firstTask` */
+  isFirst({ ref }: StoredTask): boolean {
+    return this.#lastRefIn(rangeOfRef(ref)) === undefined;
   }
 
   #lastRefIn({ from, before }: ReturnType<typeof refRange>): string | undefined {
+    if (!this.hasStored) return undefined;
     return this.#intake.store.mirror.read((records) => records.noteNames({ from, before, limit: 1, reverse: true }))[0];
   }
 
   /** The task as a commit stores it if its key has no other of this name. */
   firstTask({ key, partition: home }: ReturnType<typeof addressOf>, name: string, task: NewTask): StoredTask {
-    const [ref, load] = [firstRef(key, name), this.#intake.loadOf(home).id];
+    const ref = firstRef(key, name);
+    const load = this.#intake.loadOf(home).id;
     const dueMs = task.request && task.timeoutMs ? Math.ceil(task.request.sentMs + task.timeoutMs) : 0;
     const lineage = this.#intake.settings.fairness?.priorities ? task.lineage : withoutPriority(task.lineage);
     return { ref, home, key, name, load, status: 'ready', attempt: 1, dueMs, ...task, lineage };
@@ -244,7 +252,8 @@ export class TaskRecords implements CommitPart {
     draft: Draft,
     isUncertain?: true,
   ): void {
-    const range = refRange(key, name);
+    const first = task && this.firstTask({ key, partition }, name, task);
+    const range = first === null ? refRange(key, name) : rangeOfRef(first.ref);
     // Repeating an import does no harm.
     if (imported && this.#intake.store.notes({ ...range, limit: 100 }).some((one) => taskIn(one)?.id === imported.id))
       return;
@@ -260,8 +269,7 @@ export class TaskRecords implements CommitPart {
     const hasPriorities = this.#intake.settings.fairness?.priorities;
     if (replaces && !last.isAborted)
       put({ ...last, isAborted: true, lineage: raisedTo(last.lineage, hasPriorities ? priority : undefined) }, draft);
-    if (task === null) return;
-    const first = this.firstTask({ key, partition }, name, task);
+    if (first === null) return;
     const added: StoredTask =
       lastRef === undefined ? first : { ...first, ref: nextRef(lastRef), status: replaces ? 'blocked' : 'ready' };
     this.#lastRefs.set(draft, lastRefs.set(range.from, added.ref));

@@ -160,7 +160,7 @@ export class Tasks implements LeavingTasks {
 
   /** Null makes the queue forget the key, until `#follow` finds its tasks again. */
   #firstOf(key: string, limiter: string | undefined): ReadyEntry | null {
-    if (this.#erasing?.has(key)) return null;
+    if (this.#erasing?.has(key) || !this.#records.hasStored) return null;
     // The queue counts only this process's calls.
     if (this.queue.limitsKeys && this.#awaited.hasKey(key)) return null;
     const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);

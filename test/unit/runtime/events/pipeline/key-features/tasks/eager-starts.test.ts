@@ -147,6 +147,15 @@ t('with more slots than credits, held results keep no slot empty', async () => {
   assert.is(starts.length, 100);
 });
 
+t('a flood of short tasks makes a timer no more than a second late', async () => {
+  const options = { settings: { concurrency: 1 }, pipeline: { inFlightMax: 50 } };
+  const { rig, clock } = await withEagerTasks(lasting(4), options);
+  await rig.publish(['timed'], { data: { more: { tasks: {}, timers: { soon: { afterMs: 10 } } } } });
+  await rig.publish(keys(500));
+  await clock.advance(1100);
+  assert.equal(await rig.pipelines.keysOf('p').timers({ key: 'timed', limit: 1 }), []);
+});
+
 const STORED_AT_ONCE: Record<string, Run> = {
   checkpoints: async ({ checkpoint, clock }) => await checkpoint(1).then(() => clock.wait(10, NEVER)),
   writes: async ({ write, clock }) => await Promise.resolve(write('chunk')).then(() => clock.wait(10, NEVER)),
