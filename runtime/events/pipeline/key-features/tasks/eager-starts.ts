@@ -12,9 +12,10 @@
  *     any other commit of its key            a retry, a write, a checkpoint, another event. So the key's commits keep their order
  *     whatever keeps tasks from starting     a pause, a stop, an erase, a rebalance, a full disk
  *     a read of committed records            see `reveal`
- *     the end of its hold                    see `HOLD_MS` and `WAIT_MS_PER_TASK`
+ *     the end of its hold                    see `HOLD_MS` and slot-wait.ts
  */
 
+import { SlotWait } from '../../../../../core/events/scheduling/slot-wait.ts';
 import { dueMsOf } from '../../../../../core/events/state/key-record.ts';
 import { type ReadyEntry, rankOf } from '../../../../../core/events/tasks/task-index.ts';
 import type { StoredTask, TaskChange } from '../../../../../core/events/tasks/task-record.ts';
@@ -24,11 +25,6 @@ import type { TaskIntake, TaskRecords } from './task-records.ts';
 
 /** How long a call may run before we store its task after all. The short hold applies if somebody waits for the held result. */
 export const HOLD_MS = { short: 25, long: 1000 };
-/**
- * A held start still uses one of the pipeline's credits. So held starts may wait for a slot only while slots become free quickly, and
- * are stored otherwise. Each task that begins extends their wait by this much, to at most the long hold from now.
- */
-const WAIT_MS_PER_TASK = 5;
 /** A read waits at most this long for the commits that it has released, so it also works while nothing can be written. */
 const REVEAL_MS = 250;
 /** If more stored tasks than this are waiting, a held start is stored at once. */
@@ -69,8 +65,7 @@ export class EagerStarts implements CommitPart {
    */
   readonly #storedBegun = new Map<Commit, StoredTask>();
   readonly #storedWaiting = new Set<Commit>();
-  /** The elapsed time until which starts may wait for a slot. */
-  #waitUntilMs = 0;
+  readonly #slotWait = new SlotWait();
   /** No hold in `#begun` ends before this elapsed time. */
   #firstEndMs = Infinity;
   /** The commits that reads have released, and the functions that let those reads continue. */
@@ -91,7 +86,7 @@ export class EagerStarts implements CommitPart {
   /** The elapsed time at which `storeOverdue` has more to do. */
   get nextMs(): number {
     const begunMs = this.#begun.size > 0 ? this.#firstEndMs : Infinity;
-    return this.#waiting.size > 0 ? Math.min(begunMs, this.#waitUntilMs) : begunMs;
+    return this.#waiting.size > 0 ? Math.min(begunMs, this.#slotWait.nextMs) : begunMs;
   }
 
   /** Whether the task has begun, and its start is still held. */
@@ -113,8 +108,7 @@ export class EagerStarts implements CommitPart {
     }
     const { freeSlots, seams } = this.#options;
     const sinceMs = seams.clock.elapsedMs();
-    if (this.#waiting.size === 0 && freeSlots() > 0)
-      this.#waitUntilMs = Math.max(this.#waitUntilMs, sinceMs + HOLD_MS.short);
+    if (this.#waiting.size === 0) this.#slotWait.onFirstStart(freeSlots() > 0, sinceMs);
     this.#waiting.set(task.key, { commit, task, sinceMs, untilMs: Infinity });
     return true;
   }
@@ -146,7 +140,7 @@ export class EagerStarts implements CommitPart {
    * @param stored  the first stored task that may start
    */
   next(stored: ReadyEntry | null): StoredTask | null {
-    const task = this.#firstWaiting;
+    const task = this.#firstWaiting?.task ?? null;
     if (stored === null || task === null) return task;
     return this.#options.intake.settings.fairness?.perTenant || stored.at < rankOf(task) ? null : task;
   }
@@ -168,7 +162,7 @@ export class EagerStarts implements CommitPart {
 
   /** Call it for each task that begins, also a stored one. */
   onBegun({ key, ref }: StoredTask, elapsedMs: number): void {
-    this.#waitUntilMs = Math.min(Math.max(this.#waitUntilMs, elapsedMs) + WAIT_MS_PER_TASK, elapsedMs + HOLD_MS.long);
+    this.#slotWait.onTaskBegun(elapsedMs);
     const start = this.#waiting.get(key);
     if (start?.task.ref !== ref) return;
     start.untilMs = elapsedMs + (this.#isAwaited(start) ? HOLD_MS.short : HOLD_MS.long);
@@ -209,8 +203,8 @@ export class EagerStarts implements CommitPart {
   #mayWait(elapsedMs: number): boolean {
     const { intake } = this.#options;
     const first = this.#firstWaiting;
-    if (elapsedMs >= this.#waitUntilMs || first === null || needsSorting(first, intake)) return false;
-    if (this.#holdsUpTimer(first)) return false;
+    if (first === undefined || !this.#slotWait.allows(first.sinceMs, elapsedMs)) return false;
+    if (needsSorting(first.task, intake) || this.#holdsUpTimer(first.task)) return false;
     let stored = 0;
     for (const { tasks } of Object.values(intake.store.mirror.counts.partitions))
       stored += (tasks?.open ?? 0) - (tasks?.delayed ?? 0);
@@ -303,8 +297,8 @@ export class EagerStarts implements CommitPart {
     this.onUndoneTask(task);
   }
 
-  get #firstWaiting(): StoredTask | null {
-    return this.#waiting.size === 0 ? null : (this.#waiting.values().next().value?.task ?? null);
+  get #firstWaiting(): HeldStart | undefined {
+    return this.#waiting.size === 0 ? undefined : this.#waiting.values().next().value;
   }
 }
 

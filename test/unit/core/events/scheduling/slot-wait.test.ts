@@ -1,0 +1,24 @@
+import { SlotWait } from '../../../../../core/events/scheduling/slot-wait.ts';
+import { assert, suite } from '../../../../support/suite.ts';
+
+const t = suite('core/events/scheduling/slot-wait');
+
+/** Ten tasks begin every 200 ms, and the thread gets a turn every `turnMs`. @returns when the first start has to be stored */
+function storedAtMs(turnMs: number): number {
+  const wait = new SlotWait();
+  wait.onFirstStart(true, 0);
+  for (let nowMs = 0; ; nowMs += turnMs) {
+    if (nowMs % 200 === 0) for (let task = 0; task < 10; task += 1) wait.onTaskBegun(nowMs);
+    if (!wait.allows(0, nowMs)) return nowMs;
+  }
+}
+
+t('starts are stored soon if the thread waits for slow tasks', () => {
+  assert.is(storedAtMs(5), 75);
+});
+
+t('at the same rate, starts wait for up to ten seconds if it is the machine that is slow', () => {
+  assert.is(storedAtMs(100), 10_000);
+});
+
+t.run();
