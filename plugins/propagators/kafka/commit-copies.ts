@@ -14,7 +14,8 @@ import type { ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
 import { type KafkaCluster, KafkaRefusal, RECENT, znodesOf } from './cluster.ts';
 import { packRecords, pieceRecords, unpackRecords } from './copy-format.ts';
 import type { CopyTopic, CopyTopics } from './copy-topics.ts';
-import type { PartitionedRecord, WrittenRange } from './producer.ts';
+import type { PartitionedRecord } from './partitioned-record.ts';
+import type { WrittenRange } from './producer.ts';
 import { batchAt } from './reading.ts';
 
 const PIECE_BYTES_MAX = 512 << 10;

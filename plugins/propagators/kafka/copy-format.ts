@@ -8,7 +8,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { PartitionedRecord } from './producer.ts';
+import type { PartitionedRecord } from './partitioned-record.ts';
 
 const KEY_PREFIX = 'threadkeeper.copy/';
 const NO_TIME = -1n;

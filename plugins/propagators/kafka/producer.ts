@@ -14,6 +14,7 @@ import {
 } from '@platformatic/kafka';
 import { type CloudEvent, Partitioner, recordToWrite, SerialQueues } from 'threadkeeper/plugin';
 import { type KafkaCluster, KafkaRefusal, kafkaCode, RECENT } from './cluster.ts';
+import type { PartitionedRecord } from './partitioned-record.ts';
 import { ProduceRequests, type ProducerIdentity, type Sender } from './produce-requests.ts';
 
 const NO_PRODUCER = -1n;
@@ -51,14 +52,6 @@ interface ProducerOptions {
   /** Bytes of a batch. */
   readonly eventBytesMax: number;
 }
-
-/** A record with its partition. */
-export type PartitionedRecord = MessageRecord & {
-  readonly partition: number;
-  readonly event?: CloudEvent;
-  /** Whether its timestamp only says when it was written. Another program's record keeps its own. */
-  readonly hasWriteTime?: boolean;
-};
 
 /** The records of one partition, and how far they are written. */
 interface PartitionWrite {

@@ -30,12 +30,12 @@ import { type KafkaCluster, kafkaCode, RECENT, type TopicLayout, znodesOf } from
 import type { CommitCopies, Copy, CopyPlace } from './commit-copies.ts';
 import { isCopy } from './copy-format.ts';
 import type { CopyTopic } from './copy-topics.ts';
+import type { PartitionedRecord } from './partitioned-record.ts';
 import type { ProducerIdentity } from './produce-requests.ts';
 import {
   allEnded,
   type KafkaWriter,
   LostCountError,
-  type PartitionedRecord,
   PartitionGoneError,
   rethrow,
   type WrittenRange,

@@ -4,12 +4,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { type KafkaCluster, KafkaRefusal } from '../../../../plugins/propagators/kafka/cluster.ts';
+import type { PartitionedRecord } from '../../../../plugins/propagators/kafka/partitioned-record.ts';
 import type { Sender } from '../../../../plugins/propagators/kafka/produce-requests.ts';
-import {
-  IdempotentProducer,
-  KafkaWriter,
-  type PartitionedRecord,
-} from '../../../../plugins/propagators/kafka/producer.ts';
+import { IdempotentProducer, KafkaWriter } from '../../../../plugins/propagators/kafka/producer.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/propagators/kafka: producer');
