@@ -162,6 +162,12 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
     return false;
   }
 
+  /** Waits for a seek, because a reader takes null to mean that nothing is unread. */
+  override async positionOf(partition: number): Promise<GroupPosition | null> {
+    if (this.cursor(partition) === null) await this.#options.group.afterSeeks();
+    return await super.positionOf(partition);
+  }
+
   async offsetsOf(partition: number): Promise<PartitionOffsets> {
     if (this.cursor(partition) === null) await this.#options.group.afterSeeks();
     const cursor = this.cursor(partition);

@@ -436,17 +436,19 @@ t('a member that is asked for its offsets in the middle of a seek responds with 
   const { log } = await begin(120);
   const member = await log.join('t', 'g');
   await untilHas(member, PARTITIONS);
-  const asked = new Promise<Awaited<ReturnType<Member['offsetsOf']>>>((resolve) => {
+  const ask = (partition: number) => Promise.all([member.offsetsOf(partition), member.positionOf(partition)]);
+  const asked = new Promise<Awaited<ReturnType<typeof ask>>>((resolve) => {
     const revoke = member.revoke.bind(member);
     member.revoke = (partition) => {
       revoke(partition);
       member.revoke = revoke;
-      queueMicrotask(() => resolve(member.offsetsOf(partition)));
+      queueMicrotask(() => resolve(ask(partition)));
     };
   });
-  const [{ next, end }] = await Promise.all([asked, log.seek('t', 'g', 'end')]);
+  const [[{ next, end }, position]] = await Promise.all([asked, log.seek('t', 'g', 'end')]);
   assert.ok(end > 0);
   assert.is(next, end);
+  assert.is(position?.offset, end);
 });
 
 t.run();
