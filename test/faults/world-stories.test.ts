@@ -258,6 +258,21 @@ for (const site of ['log', 'kafka'])
     },
   );
 
+t('get shows a start whose commit has outlasted its Kafka transaction, also in the other process', async () => {
+  const start = { ...JOB, hasOwnKey: false, via: 0 };
+  const steps: Step[] = [
+    { kind: 'job', afterMs: 3000, args: start },
+    { kind: 'ensemble-outage', afterMs: 1000, args: { how: 'silent', only: null, ms: 28_000 } },
+    { kind: 'job', afterMs: 100, args: start },
+    ...[0, 1].map((via) => ({ kind: 'read', afterMs: 500, args: { pipeline: 'mail', ago: 0, how: 'get', via } })),
+  ];
+  // The read races the process that writes the records again.
+  for (const seed of [2, 3]) {
+    const { failure } = await play({ seed, mix: { site: 'kafka', kinds: ['job'], settings: 1 }, steps });
+    assert.is(failure?.message, undefined);
+  }
+});
+
 // A step that does nothing passes a seed too.
 t('without faults, each operation on the installation takes effect', async () => {
   const operations: readonly (readonly [kind: string, args: Step['args'], effect: RegExp])[] = [

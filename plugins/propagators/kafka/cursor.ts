@@ -60,15 +60,17 @@ function hasNews(topic: string, { batches }: ReadBatches): boolean {
   return batches.some(({ batch }) => batch.records.some(({ key }) => !isCopy(topic, key)));
 }
 
+interface ScanOptions extends Pick<CursorOptions, 'bytesMax' | 'signal'> {
+  readonly partition: number;
+  readonly offset: number;
+  /** Also gets the aborted batches. */
+  readonly onRead?: (read: ReadBatches) => void;
+}
+
 /** Reads a partition from an offset. A negative offset counts from the partition's end. */
 export async function* scanFrom(
   cluster: KafkaCluster,
-  {
-    partition,
-    offset,
-    bytesMax,
-    signal,
-  }: Pick<CursorOptions, 'bytesMax' | 'signal'> & Record<'partition' | 'offset', number>,
+  { partition, offset, bytesMax, signal, onRead }: ScanOptions,
 ): AsyncGenerator<ScannedEvents> {
   const offsetAt = async (place: 'start' | 'written end'): Promise<number> =>
     (await cluster.withRetries(WHAT, () => offsetsAt(cluster, [partition], place), { signal })).get(partition) ?? 0;
@@ -80,6 +82,7 @@ export async function* scanFrom(
       await fetchBatches(cluster.call, await cluster.layout(), new Map([[partition, next]]), limits);
     for (const read of await cluster.withRetries(WHAT, once, { signal })) {
       next = read.next;
+      onRead?.(read);
       yield { events: eventsIn(cluster.context.topic, read).events, next, end };
     }
   }

@@ -18,6 +18,7 @@ import { KafkaCluster, KafkaRefusal, type TopicLayout } from './cluster.ts';
 import { CommitCopies } from './commit-copies.ts';
 import { CopyTopics } from './copy-topics.ts';
 import { openCursor, scanFrom } from './cursor.ts';
+import { DecidedScans } from './decided-scans.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
@@ -95,6 +96,7 @@ class KafkaTopic implements Propagator {
   readonly #writer: KafkaWriter;
   readonly #producer: IdempotentProducer;
   readonly #transactions: KafkaTransactions;
+  readonly #scans: DecidedScans;
   /** Only for a state topic whose ensemble can be restored. */
   readonly #undo: StateUndo | null = null;
   readonly #followers: Followers;
@@ -121,6 +123,7 @@ class KafkaTopic implements Propagator {
     const copyTopics = new CopyTopics(this.#cluster, options, ownPurposeOf(context));
     const copies = new CommitCopies(this.#cluster, copyTopics, znodes);
     this.#transactions = new KafkaTransactions(this.#cluster, { writer: this.#writer, copies, znodes }, this.#whenOpen);
+    this.#scans = new DecidedScans(this.#cluster, this.#transactions);
     if (context.purpose !== 'state' || restore === undefined) return;
     const parts = { cluster: this.#cluster, transactions: this.#transactions, znodes, restore };
     const scan = () => this.#scan(this.#cluster.signal);
@@ -164,7 +167,7 @@ class KafkaTopic implements Propagator {
     // The first read takes over too. A process that runs alone applies no record that arrives after its store has loaded.
     if (isTakeover || !this.#hasTakenOver) await this.#transactions.finishOthers();
     this.#hasTakenOver = true;
-    return scanFrom(this.#cluster, { partition: 0, offset, bytesMax: this.#options.prefetchBytes, signal });
+    return this.#scans.from(offset, this.#options.prefetchBytes, signal);
   }
 
   scanPartition(partition: number, offset: number, signal: AbortSignal): AsyncIterable<ScannedEvents> {

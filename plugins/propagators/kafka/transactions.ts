@@ -132,22 +132,37 @@ export class KafkaTransactions {
 
   /** Finishes transactions that ZooKeeper has committed and a dead process has left open. */
   async finishOthers(): Promise<void> {
+    for await (const { record, known } of this.#recordsOfOthers()) {
+      if (this.#isFinished(known)) {
+        // Its process has ended or is idle. An idle one creates a new record with its next transaction.
+        await this.#znodes.remove(known.path, known.version);
+        this.#finished.delete(known.path);
+      } else {
+        await this.#lock.run(() => this.#finishOther(record, known));
+        this.#finished.set(known.path, known.version);
+      }
+    }
+  }
+
+  /** The same for these producers only. It removes no idle record, which would cost its process a commit. */
+  async finishThoseOf(producerIds: readonly bigint[]): Promise<void> {
+    for await (const { record, known } of this.#recordsOfOthers()) {
+      if (record === null || !producerIds.includes(record.producerId) || this.#isFinished(known)) continue;
+      await this.#lock.run(() => this.#finishOther(record, known));
+    }
+  }
+
+  #isFinished({ path, version }: KnownRecord): boolean {
+    return this.#finished.get(path) === version;
+  }
+
+  async *#recordsOfOthers(): AsyncGenerator<{ record: TransactionRecord | null; known: KnownRecord }> {
     await this.#whenOpen;
     const directory = directoryOf(await this.#layout());
     for (const name of await this.#znodes.children(directory)) {
       const path = `${directory}/${name}`;
       const znode = name === this.#transactionalId ? null : await this.#znodes.read(path);
-      if (znode === null) continue;
-      const { version } = znode;
-      if (this.#finished.get(path) !== version) {
-        const end = await this.#lock.acquire();
-        await this.#finishOther(parseRecord(znode.data), { path, version }).finally(end);
-        this.#finished.set(path, version);
-      } else {
-        // Its process has ended or is idle. An idle one creates a new record with its next transaction.
-        await this.#znodes.remove(path, version);
-        this.#finished.delete(path);
-      }
+      if (znode !== null) yield { record: parseRecord(znode.data), known: { path, version: znode.version } };
     }
   }
 
