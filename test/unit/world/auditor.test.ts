@@ -655,6 +655,7 @@ const CASES: Record<string, Record<string, Case>> = {
     'a task whose event a seek has not repeated'(s, isBroken) {
       s.post('a', { task });
       s.work('a', 'handle task');
+      s.next(5000);
       s.call('seek', { to: 'back' });
       s.work('a', isBroken ? 'task' : 'handle task');
     },

@@ -119,12 +119,12 @@ function outagesMetBy(history: History, failure: Failure): Trouble[] {
   return outagesOf(history, failure.process).filter((outage) => overlap(outage, failure));
 }
 
-const NO_RESPONSE = /does not respond|RuntimeConnectionError/;
+const NO_RESPONSE = /does not respond|RuntimeConnectionError|socket hang up|ECONN|EPIPE|connect ENOENT/;
 
 const FAILURE_EXCUSES: readonly FailureExcuse[] = [
   {
     name: 'a failure at the end of its process',
-    says: /the connection to the runtime is closed|the runtime (closes|ended before)|no threadkeeper running/,
+    says: /the connection to the runtime is closed|the runtime (closes|ended before)|no threadkeeper running|connect ENOENT|socket hang up/,
     when: (history, failure) => overlap(stopsOf(history)[failure.process - 1] ?? at(Infinity), failure),
   },
   {
@@ -136,6 +136,12 @@ const FAILURE_EXCUSES: readonly FailureExcuse[] = [
     name: 'a failure on a full disk',
     says: /disk is full|ENOSPC/,
     when: (history, failure) => outagesMetBy(history, failure).some(({ kind }) => kind === 'full-disk'),
+  },
+  {
+    name: "a failure on another process's full disk",
+    says: /process \S+ has failed: .*disk is full/,
+    when: (history, failure) =>
+      outagesOf(history).some((outage) => outage.kind === 'full-disk' && overlap(outage, failure)),
   },
   {
     name: 'a lost connection in an outage of its process',

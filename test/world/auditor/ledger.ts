@@ -71,7 +71,9 @@ export function eventsIn(lines: readonly Line[]): string[] {
 
 /** The seeks that may have made the pipeline read an event again. */
 export function replaysOf(history: History, post: Span, read: Span): Call<'seek'>[] {
-  return possible(history, 'seek').filter((seek) => seek.given.to !== 'end' && mayBeBetween(post, seek, read));
+  return possible(history, 'seek', { pipeline }).filter(
+    (seek) => seek.given.to !== 'end' && mayBeBetween(post, seek, read),
+  );
 }
 
 /** A seek back clears the waiting events before its offset, unless they are still delayed. */
@@ -79,7 +81,7 @@ function maySkip(history: History, seek: Call<'seek'>, post: Call<'post'>): bool
   if (seek.given.to !== 'back') return seek.given.to === 'end';
   const isDelayed = seek.ended < post.began + (post.given.delayMs ?? 0) - jumpedIn(history, between(post, seek)) - 1;
   // After another seek at the same time, it may go forward. A move gives events other offsets.
-  const isUnsure = possible(history, 'seek').some((other) => other !== seek && overlap(other, seek));
+  const isUnsure = possible(history, 'seek', { pipeline }).some((other) => other !== seek && overlap(other, seek));
   return !isDelayed || isUnsure || history.onKafkaSince < seek.ended;
 }
 
@@ -97,7 +99,7 @@ function isCommittedBefore(history: History, post: Call<'post'>, call: Span): bo
 /** Whether an operator or retention may have removed the event before it was handled, or its effect afterwards. */
 function mayBeGone(history: History, post: Call<'post'>, read: Span): boolean {
   const drops = possible(history, 'drop', post).filter(({ given }) => (given.id ?? post.given.id) === post.given.id);
-  const skips = possible(history, 'seek').filter((seek) => maySkip(history, seek, post));
+  const skips = possible(history, 'seek', { pipeline }).filter((seek) => maySkip(history, seek, post));
   if (mayHaveExpired(history, post, read, false)) return true;
   const mayRemove = (call: Span): boolean => mayBeBetween(post, call, read) && !isCommittedBefore(history, post, call);
   return mayBeErased(history, post, read) || [...drops, ...skips].some(mayRemove);
@@ -219,7 +221,7 @@ export const LEDGER_RULES: Rules = {
 
   *'a seek to the start repeats what was handled'(history) {
     if (history.trimmedSince < Infinity) return;
-    for (const seek of acknowledged(history, 'seek').filter(({ given }) => given.to === 'start'))
+    for (const seek of acknowledged(history, 'seek', { pipeline }).filter(({ given }) => given.to === 'start'))
       for (const final of finalReadsOf(history)) {
         const isCancelled = possible(history, 'drop', { pipeline, key: final.key }).length > 0;
         if (isCancelled && warningsIn(history, between(seek, final), /a cancel still covers/).length > 0) continue;

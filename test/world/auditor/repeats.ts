@@ -1,6 +1,6 @@
 /** When the manual lets a job, a step or a task run again (docs/jobs.md, operations.md). Their effects are outside, so a repeat shows in no state. */
 
-import { excuseForRepeat } from './excuses.ts';
+import { excuseForRepeat, untilStored } from './excuses.ts';
 import {
   ATTEMPTS,
   type Attempt,
@@ -42,7 +42,10 @@ function isStartedAgain(history: History, { part, id }: Attempt): boolean {
 }
 
 export function excuseForRunningAgain(history: History, last: Attempt): string | undefined {
-  return isStartedAgain(history, last) ? 'a repeat after a seek' : excuseForRepeat(history, last);
+  if (isStartedAgain(history, last)) return 'a repeat after a seek';
+  // A seek takes the pipeline's partitions away for a moment (docs/details-tasks.md).
+  const meetsSeek = possible(history, 'seek', last).some((seek) => overlap(seek, untilStored(history, last)));
+  return meetsSeek ? 'a repeat of what a seek has interrupted' : excuseForRepeat(history, last);
 }
 
 export const REPEAT_RULES: Rules = {
@@ -82,7 +85,7 @@ export const REPEAT_RULES: Rules = {
           detail: `${pieceOf(first)} failed ${allowed + 1} times, from ${first.began.toFixed(1)} ms`,
           excuse: tries
             .slice(0, allowed)
-            .map((one) => excuseForRepeat(history, one))
+            .map((one) => excuseForRunningAgain(history, one))
             .find(Boolean),
         };
       }

@@ -6,7 +6,7 @@
 import type { Ping } from '../app/runs.ts';
 import type { Service, StepKinds } from '../contracts.ts';
 import { operatorOf } from '../operations/operator.ts';
-import { cancelRun, erase, inPause } from './commands.ts';
+import { cancelRun, EVERY_KEY, erase, inPause } from './commands.ts';
 import { callStep } from './picks.ts';
 import type { Recorder } from './recorder.ts';
 import { awaitResult } from './work-steps.ts';
@@ -65,10 +65,18 @@ function restart({ recorder, via }: Aim, how: 'stop' | 'kill'): Promise<void> {
   return (services[via % services.length] as Service).restart(how);
 }
 
-/** The pipeline's group gets its partitions anew. The step `grow` checks the refusals. */
-function rebalance({ recorder, via, partitions }: Aim): Promise<unknown> {
+/** The step `grow` checks the refusals. */
+function grow({ recorder, via, partitions }: Aim): Promise<unknown> {
   operatorOf(recorder.world).hasGrown = true;
   return recorder.reach(via, ({ ask }) => ask('events.grow', { topic: pipeline, partitions }));
+}
+
+/** On the event log, a seek takes a pipeline's partitions away, and gives them back. The starts that it repeats have known ids. */
+async function rebalance({ recorder, via }: Aim): Promise<void> {
+  if (recorder.history.onKafkaSince < Infinity) return;
+  await recorder.call(via, { name: 'seek', pipeline, ...EVERY_KEY, given: { to: 'start' } }, ({ ask, nameOf }) =>
+    ask('events.seek', { topic: pipeline, group: nameOf(pipeline), to: 'start' }),
+  );
 }
 
 export const CAUSES = {
@@ -81,6 +89,7 @@ export const CAUSES = {
   pause: { strike: (aim) => pause(aim, undefined) },
   'pause-tasks': { strike: (aim) => pause(aim, 'tasks') },
   erase: { strike: ({ recorder, via, key }) => erase(recorder, via, { key, isPrefix: false }) },
+  growth: { strike: grow },
   rebalance: { strike: rebalance },
   stop: { strike: (aim) => restart(aim, 'stop') },
   kill: { strike: (aim) => restart(aim, 'kill') },
