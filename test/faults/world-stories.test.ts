@@ -98,9 +98,9 @@ t('a stop warns of a call that ignores its signal, because the next process does
 });
 
 t('of two commands that grow one topic on Kafka at once, one says that the other came first', async () => {
-  const steps = Array.from(
-    { length: 4 },
-    (): Step => ({ kind: 'grow', afterMs: 2, args: { topic: 'mail', partitions: 6 } }),
+  // They race only if they reach different processes within a few milliseconds, so there are several rounds.
+  const steps = [4, 5, 6, 7, 8].flatMap((partitions) =>
+    [5000, 0, 0, 0].map((afterMs): Step => ({ kind: 'grow', afterMs, args: { topic: 'mail', partitions } })),
   );
   const lines: string[] = [];
   const mix = { site: 'kafka', kinds: ['job'], settings: 1 };
