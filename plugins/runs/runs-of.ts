@@ -60,10 +60,17 @@ export function runsOf<Data, Result>(
   return new Runs(runtime, definition, { pipeline, topic });
 }
 
+/** What only a test topology has. */
+interface TopologyMethods {
+  /** Its ids follow from its seed. */
+  newEventId?(): string;
+  /** It prints why a result does not come. */
+  watchResult?(run: { readonly pipeline: string; readonly key: string }, result: Promise<unknown>): void;
+}
+
 /** What `runsOf` returns. */
 export class Runs<Data = unknown, Result = unknown> {
-  /** A test topology has `newEventId`, so that its ids follow from its seed. */
-  readonly #runtime: RunsRuntime & { newEventId?(): string };
+  readonly #runtime: RunsRuntime & TopologyMethods;
   readonly #queries: RunQueries;
   readonly #definition: RunPlugin;
   readonly #pipeline: string;
@@ -146,8 +153,10 @@ export class Runs<Data = unknown, Result = unknown> {
     checkKey(key);
     const id = checkedId('result', options.id);
     const awaited = { key, id, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
+    const result = awaitResult(this.#queries, awaited, options);
+    this.#runtime.watchResult?.({ pipeline: this.#queries.pipeline, key }, result);
     // `Result` is the type of what `run` has returned.
-    return (await awaitResult(this.#queries, awaited, options).catch(this.#explain)) as Result;
+    return (await result.catch(this.#explain)) as Result;
   }
 
   /** The key's run, after each `start`, `cancel` and `retry` that has resolved. Undefined if it has none. */

@@ -28,6 +28,7 @@ import {
 } from '../../events/topics/consume/consumer-options.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
+import { FAKE_TIMERS, hasFakeTimers } from '../../kit/fake-timers.ts';
 import { createLog, type Log, type Logger, logTo } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { AppConfiguration } from '../config/configuration.ts';
@@ -93,6 +94,7 @@ export class App extends CoordinatedOperations {
   #foundHost: AppHost | null = null;
   /** How many calls wait for the runtime. Later calls must not overtake them. */
   #waitingCalls = 0;
+  #hasWarnedOfTimers = false;
   #testFolder: string | undefined;
 
   /** @internal Use `defineApp`. */
@@ -239,6 +241,7 @@ export class App extends CoordinatedOperations {
   }
 
   #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+    this.#checkTimers();
     const isCurrent = this.#waitingCalls === 0 && apps().testFolder === this.#testFolder;
     const runtime = isCurrent ? this.#foundHost?.runningFor?.(this.#definition) : undefined;
     return runtime === undefined ? this.#afterStart(act) : Promise.resolve(runtime).then(act);
@@ -262,6 +265,7 @@ export class App extends CoordinatedOperations {
   }
 
   #withHost<Result>(act: (host: AppHost) => Result): Promise<Awaited<Result>> {
+    this.#checkTimers();
     // Calls that follow a start or a stop must see its effect.
     this.#foundHost = null;
     return inEmptyContext(async (): Promise<Awaited<Result>> => {
@@ -272,6 +276,14 @@ export class App extends CoordinatedOperations {
       this.#foundHost = await this.#host;
       return await act(this.#foundHost);
     });
+  }
+
+  /** A test may turn on fake timers long after the start. */
+  #checkTimers(): void {
+    if (this.#hasWarnedOfTimers || !hasFakeTimers()) return;
+    this.#hasWarnedOfTimers = true;
+    // Not to the app's own log, which tests often silence.
+    createLog('test')('warn', FAKE_TIMERS);
   }
 
   async #findHost(): Promise<AppHost> {

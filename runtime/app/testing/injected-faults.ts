@@ -90,36 +90,40 @@ export class InjectedFaults {
   /** Wraps the pipeline's handler, so that its faults occur before each call. */
   handlerOf(pipeline: string, inner: TaskHandler, calls: RunningCalls): TaskHandler {
     const { handle, handleBatch, onTimer, runTask, onTask, onFailure, close } = inner;
+    const owner = `pipeline ${pipeline}`;
     const failIfDue = (events: readonly CloudEvent[], signal?: AbortSignal): Promise<void> =>
       this.#failHandler(pipeline, events, signal);
     return {
       ...(handle && {
         handle: async (event, delivery) => {
           await failIfDue([event], delivery.signal);
-          return await calls.track(pipeline, () => handle.call(inner, event, delivery));
+          return await calls.track(owner, delivery.signal, () => handle.call(inner, event, delivery));
         },
       }),
       ...(handleBatch && {
         handleBatch: async (events, deliveries) => {
           await failIfDue(events, deliveries[0]?.signal);
-          return await calls.track(pipeline, () => handleBatch.call(inner, events, deliveries));
+          return await calls.track(owner, deliveries[0]?.signal, () => handleBatch.call(inner, events, deliveries));
         },
       }),
       ...(onTimer && {
         onTimer: async (timer, handling) => {
           await failIfDue([handling.event], handling.signal);
-          return await calls.track(pipeline, () => onTimer.call(inner, timer, handling));
+          return await calls.track(owner, handling.signal, () => onTimer.call(inner, timer, handling));
         },
       }),
-      ...(runTask && { runTask: (task, context) => calls.track(pipeline, () => runTask.call(inner, task, context)) }),
+      ...(runTask && {
+        runTask: (task, context) => calls.track(owner, context.signal, () => runTask.call(inner, task, context)),
+      }),
       ...(onTask && {
         onTask: async (outcome, handling) => {
           await failIfDue([handling.event], handling.signal);
-          return await calls.track(pipeline, () => onTask.call(inner, outcome, handling));
+          return await calls.track(owner, handling.signal, () => onTask.call(inner, outcome, handling));
         },
       }),
       ...(onFailure && {
-        onFailure: (failed, handling) => calls.track(pipeline, () => onFailure.call(inner, failed, handling)),
+        onFailure: (failed, handling) =>
+          calls.track(owner, handling.signal, () => onFailure.call(inner, failed, handling)),
       }),
       ...(close && { close: () => close.call(inner) }),
     };

@@ -4,7 +4,7 @@
  * the same transactions as on disk. The same configuration, seed and calls give the same events at the same times.
  *
  * The clock waits for files that plugins read and write, but not for their sockets and timers (virtual-clock.ts).
- * Only `request` waits for those, while a handler is running (running-calls.ts).
+ * Whatever moves a topology's clock waits for those too, while an attempt is running (running-calls.ts).
  */
 
 import { fileURLToPath } from 'node:url';
@@ -38,6 +38,7 @@ import type {
   ConsumerOptions,
   ConsumeWork,
 } from '../../events/topics/consume/consumer-options.ts';
+import { checkConsume } from '../../events/topics/consume/consumer-options.ts';
 import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
@@ -67,6 +68,7 @@ import { continuedChance } from './seeded-chance.ts';
 import { withStandIns } from './stand-ins.ts';
 import { type SeenEvent, TopologyRecord } from './topology-record.ts';
 import { VirtualClock } from './virtual-clock.ts';
+import { type AwaitedRun, WaitReports } from './wait-reports.ts';
 
 /** The options of `testTopology`. It accepts your production configuration. */
 export interface TestTopologyOptions {
@@ -105,11 +107,16 @@ export interface TestTopologyOptions {
    * How many events per topic are recorded for `events` and `expect`. Both throw if there are more. Default 100,000.
    */
   readonly eventsMax?: number;
+  /**
+   * For how many real milliseconds the clock waits for an attempt that does real I/O. After that, the attempt counts as hanging, and
+   * can time out. With 0, the clock never waits. Default 1,000.
+   */
+  readonly realWaitMs?: number | undefined;
 }
 
 /**
  * Starts pipelines for a test. Resolves once they are idle, without advancing the clock.
- * @throws ConfigError or PluginError, like `threadkeeper start`; RangeError for an invalid `seed`, `frameMs` or
+ * @throws ConfigError or PluginError, like `threadkeeper start`; RangeError for an invalid `seed`, `frameMs`, `realWaitMs` or
  * `eventsMax`; Error if something never becomes idle (see `VirtualClock.advance`). Nothing is left running.
  *
  * @example
@@ -121,10 +128,14 @@ export interface TestTopologyOptions {
  * await topology.close();
  */
 export async function testTopology(options: TestTopologyOptions): Promise<TestTopology> {
-  const { clock = new VirtualClock(), seed = 1, frameMs = 10, directory } = options;
+  const { clock = new VirtualClock(), seed = 1, frameMs = 10, realWaitMs = 1000, directory } = options;
   if (!Number.isSafeInteger(frameMs) || frameMs < 1)
     throw new RangeError(`expected a whole number from 1 as frameMs, found ${frameMs}`);
+  if (!(typeof realWaitMs === 'number' && realWaitMs >= 0))
+    throw new RangeError(`expected 0 or more milliseconds as realWaitMs, found ${realWaitMs}`);
   const record = new TopologyRecord(options.eventsMax);
+  const reports = new WaitReports(record);
+  reports.checkTimers();
   const faults = new InjectedFaults();
   const startMs = clock.elapsedMs();
   const znodes = options.znodes instanceof MapZnodes ? options.znodes : new MapZnodes();
@@ -135,7 +146,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     for (const parent of parentsOf(path)) if (znodes.text(parent) === null) znodes.put(parent, '');
     znodes.put(path, text);
   }
-  const calls = new RunningCalls(clock);
+  const calls = new RunningCalls(clock, realWaitMs, (owner) => reports.onHang(owner, realWaitMs));
   const stopFaults = znodes.interfere((ops) => faults.ofCommit(ops));
   const stop = (): void => {
     stopFaults();
@@ -181,6 +192,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       record,
       faults,
       calls,
+      reports,
       frameMs,
       eventLog,
       pipelines,
@@ -204,6 +216,7 @@ interface TopologyParts {
   readonly record: TopologyRecord;
   readonly faults: InjectedFaults;
   readonly calls: RunningCalls;
+  readonly reports: WaitReports;
   readonly frameMs: number;
   readonly eventLog: MemoryEventLog;
   readonly pipelines: Pipelines;
@@ -264,6 +277,7 @@ export class TestTopology extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
+    this.#onNewWork();
     await this.#parts.pipelines.publish(topicName(topic), await writeEvents(topic, events));
     await this.#runDueWork();
   }
@@ -273,8 +287,14 @@ export class TestTopology extends CoordinatedOperations {
     return this.#parts.pipelines.newEventId();
   }
 
+  /** @internal For such a handle, whose `result` must not wait in silence. */
+  watchResult(run: AwaitedRun, result: Promise<unknown>): void {
+    void this.#parts.reports.watch(this, run, result);
+  }
+
   /**
-   * Advances the clock, and runs everything that is due on the way.
+   * Advances the clock, and runs everything that is due on the way. While an attempt waits for something real, such as a mock server,
+   * the clock stands still, for `realWaitMs` at most.
    * @throws RangeError for a negative time; Error if something never becomes idle (see `VirtualClock.advance`)
    *
    * @example
@@ -285,7 +305,8 @@ export class TestTopology extends CoordinatedOperations {
    * topology.events('shipped').length; // → 1
    */
   async advance(ms: number): Promise<void> {
-    await this.clock.advance(ms);
+    this.#parts.reports.checkTimers();
+    await this.#parts.calls.advance(ms);
   }
 
   /**
@@ -338,6 +359,7 @@ export class TestTopology extends CoordinatedOperations {
     }));
     const [wanted, found] = [drawMarbles(expected), drawMarbles(diagramOf(seen, expected))];
     if (wanted !== found) {
+      this.#parts.reports.onFailure(`topic ${topic} does not match`);
       throw new Error(`topic ${topic} does not match\n  expected  ${wanted}\n  found     ${found}`);
     }
   }
@@ -406,7 +428,12 @@ export class TestTopology extends CoordinatedOperations {
       return source;
     };
     const warn = (text: string): void => record.log.warn(text);
-    return consume({ consumers: this.#consumers, clock, join, warn }, topic, options, work);
+    checkConsume(options, work);
+    const tracked: ConsumeWork<Topic, Batch, Promise<Awaited<Result>>> = (events, context) =>
+      this.#parts.calls.track(`consumer ${options.group}`, context.signal, () => work(events, context));
+    return consume({ consumers: this.#consumers, clock, join, warn }, topic, options, tracked) as Observable<
+      ConsumeResult<Result>
+    >;
   }
 
   /**
@@ -438,7 +465,7 @@ export class TestTopology extends CoordinatedOperations {
 
   /**
    * Like `runtime.request`. Advances the clock until the reply arrives or the request times out. While a handler
-   * waits for something real, such as a mock server, the clock stands still, for one real second at most.
+   * waits for something real, such as a mock server, the clock stands still, for `realWaitMs` at most.
    *
    * @example
    * topology.fail('ship', { at: 'handler' });
@@ -450,6 +477,7 @@ export class TestTopology extends CoordinatedOperations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    this.#onNewWork();
     const reply = this.#parts.pipelines.request(topicName(topic), await writeEvent(topic, event), options);
     return await readReply(topic, await this.#advanceUntilSettled(reply));
   }
@@ -463,6 +491,7 @@ export class TestTopology extends CoordinatedOperations {
     const run = () => this.#localCalls.perform(name, params, this.#host, signal);
     if (OPERATIONS[name].isLong === true) return await this.#advanceUntilSettled(run());
     if (OPERATIONS[name].access === 'read') return await run();
+    this.#onNewWork();
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../../events/pipeline/operations/maintenance/erase.ts');
     const result = await this.#advanceUntilSettled(run());
@@ -485,17 +514,23 @@ export class TestTopology extends CoordinatedOperations {
     return this.#parts.seams;
   }
 
+  #onNewWork(): void {
+    this.#parts.reports.checkTimers();
+    this.#parts.calls.forgetHangs();
+  }
+
   async #runDueWork(): Promise<void> {
     if (!this.#parts.calls.isInside) await this.clock.advance(0);
   }
 
   async #advanceUntilSettled<Value>(promise: Promise<Value>): Promise<Value> {
     let isOver = false;
-    void Promise.allSettled([promise]).then(() => {
+    void Promise.allSettled([promise]).then(([outcome]) => {
       isOver = true;
+      if (outcome.status === 'rejected') this.#parts.reports.onRejection(outcome.reason);
     });
     const { calls } = this.#parts;
-    const advancing = calls.advanceUntil(() => isOver);
+    const advancing = calls.advance(Number.MAX_SAFE_INTEGER, () => isOver);
     await (calls.isInside ? Promise.race([advancing, promise]) : advancing);
     return await promise;
   }

@@ -11,6 +11,7 @@ import type { TypedEvent } from '../../../core/hooks/topic-definition.ts';
 
 export const EVENTS_MAX = 100_000;
 export const LINES_MAX = 10_000;
+const WARNINGS_MAX = 10;
 
 /** An event in a topic, with its time in milliseconds since the topology started. */
 export interface SeenEvent<Data = unknown> {
@@ -28,6 +29,7 @@ export class TopologyRecord {
   readonly lines: string[] = [];
   readonly log: PluginLog;
   readonly #eventsMax: number;
+  readonly #warnings: string[] = [];
   readonly #topics = new Map<string, SeenTopic>();
 
   /** @throws RangeError unless `eventsMax` is a positive integer */
@@ -36,8 +38,7 @@ export class TopologyRecord {
       throw new RangeError(`expected a whole number from 1 as eventsMax, found ${eventsMax}`);
     }
     this.#eventsMax = eventsMax;
-    const note = (text: string): void => this.#note(text);
-    this.log = { info: note, warn: note };
+    this.log = { info: (text) => this.#note(text), warn: (text, stack) => this.#warn(text, stack) };
   }
 
   take(topic: string, events: readonly CloudEvent[], atMs: number): void {
@@ -65,6 +66,18 @@ export class TopologyRecord {
   forget(): void {
     this.#topics.clear();
     this.lines.length = 0;
+    this.#warnings.length = 0;
+  }
+
+  /** The last warnings since the previous call, with their stacks. */
+  takeWarnings(): readonly string[] {
+    return this.#warnings.splice(0);
+  }
+
+  #warn(text: string, stack: string | undefined): void {
+    this.#note(text);
+    this.#warnings.push(stack ? `${text}\n${stack}` : text);
+    if (this.#warnings.length > WARNINGS_MAX) this.#warnings.shift();
   }
 
   #note(text: string): void {

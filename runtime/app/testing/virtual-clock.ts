@@ -32,7 +32,7 @@ interface Wait {
 }
 
 /** Called where a wait begins. Returns what to call when it is over. */
-type WaitObserver = () => () => void;
+type WaitObserver = (signal?: AbortSignal) => () => void;
 
 const observers = new WeakMap<VirtualClock, Set<WaitObserver>>();
 
@@ -145,10 +145,15 @@ export class VirtualClock implements Clock {
         reject(signal.reason);
       };
       const checks = dueInMs > ms && ms > 0 ? { fromMs: this.#elapsedMs, everyMs: ms } : null;
-      const cancel = this.#add(checks === null ? ms : dueInMs, checks, () => {
-        signal.removeEventListener('abort', onAbort);
-        resolve();
-      });
+      const cancel = this.#add(
+        checks === null ? ms : dueInMs,
+        checks,
+        () => {
+          signal.removeEventListener('abort', onAbort);
+          resolve();
+        },
+        signal,
+      );
       signal.addEventListener('abort', onAbort, { once: true });
     });
   }
@@ -230,10 +235,10 @@ export class VirtualClock implements Clock {
     return () => this.#followers.delete(follower);
   }
 
-  #add(ms: number, checks: Wait['checks'], onTime: () => void): () => void {
+  #add(ms: number, checks: Wait['checks'], onTime: () => void, signal?: AbortSignal): () => void {
     if (this.#waits.size >= WAITS_MAX)
       throw new RangeError(`${WAITS_MAX} waits are already open on this clock: advance it`);
-    const ends = Array.from(waitObserversOf(this), (observe) => observe());
+    const ends = Array.from(waitObserversOf(this), (observe) => observe(signal));
     const cancel = (): void => {
       this.#waits.delete(wait);
       for (const end of ends.splice(0)) end();

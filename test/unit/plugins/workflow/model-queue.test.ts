@@ -29,7 +29,13 @@ async function playSeed(seed: number): Promise<void> {
       return data;
     },
   });
-  const place = { propagator: 'log', handlers: [job], clock: new VirtualClock(), znodes: new MapZnodes() };
+  const place = {
+    realWaitMs: 0,
+    propagator: 'log',
+    handlers: [job],
+    clock: new VirtualClock(),
+    znodes: new MapZnodes(),
+  };
   let topology = await testTopology(place);
   const world: World = {
     calls,

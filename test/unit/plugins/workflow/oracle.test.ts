@@ -348,7 +348,13 @@ class Play {
     this.#interrupted.push(...running);
     gates.clear();
     const handlers = this.#app.handlers(program);
-    this.#topology = await testTopology({ ...this.#place, seed: this.#dice.number(), propagator: 'log', handlers });
+    this.#topology = await testTopology({
+      ...this.#place,
+      realWaitMs: 0,
+      seed: this.#dice.number(),
+      propagator: 'log',
+      handlers,
+    });
   }
 
   async #sendEvent(run: Oracle, type: string): Promise<void> {

@@ -33,7 +33,7 @@ const KINDS = {
 
 for (const [kind, define] of Object.entries(KINDS)) {
   const start = async (work: Work) => {
-    const topology = await testTopology({ handlers: [define(work)] });
+    const topology = await testTopology({ handlers: [define(work)], realWaitMs: 0 });
     await topology.publish('p', { type: 'start', partitionkey: 'k' });
     return topology;
   };
