@@ -283,12 +283,12 @@ export class TestTopology extends CoordinatedOperations {
   }
 
   /** @internal For the handle of a job or a workflow, which names its events before it publishes them. */
-  newEventId(): string {
+  protected newEventId(): string {
     return this.#parts.pipelines.newEventId();
   }
 
   /** @internal For such a handle, whose `result` must not wait in silence. */
-  watchResult(run: AwaitedRun, result: Promise<unknown>): void {
+  protected watchResult(run: AwaitedRun, result: Promise<unknown>): void {
     void this.#parts.reports.watch(this, run, result);
   }
 
