@@ -61,6 +61,8 @@ interface Progress {
   readonly phase: RunPhase | undefined;
   /** How many attempts of each step have ended. */
   readonly attempts: Readonly<Record<string, number>>;
+  /** A job's last failure, while its `onFailure` runs. */
+  readonly unreported?: Pick<RunChange, 'attempt' | 'error'> | undefined;
 }
 
 /** The members of a view that let a handle read. `showsRuns` tells the web page that it can send these queries. */
@@ -172,7 +174,19 @@ function stillOpen(value: AwaitedOutcome): Reading {
 function progressOf(reader: RunReader, key: CurrentKey): Progress {
   const run = reader.current(key, []);
   const attempts = Object.fromEntries(run?.steps.map((step) => [idOf(step), step.attempts ?? 0]) ?? []);
-  return { number: numberOf(reader, key, run), phase: run?.phase, attempts };
+  return { number: numberOf(reader, key, run), phase: run?.phase, attempts, unreported: unreportedFailure(run) };
+}
+
+/** A job's last failure is reported with its end, which comes after `onFailure`. */
+function unreportedFailure(run: WorkflowRun | undefined): Progress['unreported'] {
+  if (!run?.isJob || hasEnded(run)) return undefined;
+  const [step] = reportedSteps(run);
+  return step?.status === 'failed' ? { attempt: step.attempts, error: step.error } : undefined;
+}
+
+/** The attempts of `onFailure` are not those of its job. */
+function reportedSteps({ isJob, steps }: WorkflowRun): readonly StepRecord[] {
+  return isJob ? steps.filter(({ name }) => name !== 'onFailure') : steps;
 }
 
 function numberOf(reader: RunReader, key: CurrentKey, run: WorkflowRun | undefined): number {
@@ -205,12 +219,16 @@ function endsOfReplacedRuns({ key, entries }: CurrentKey, since: Progress): RunC
 
 function changesOfRun(key: string, run: WorkflowRun | undefined, since: Progress): RunChange[] {
   if (run?.phase === undefined) return [];
-  const { phase, steps } = run;
+  const { phase } = run;
+  const steps = reportedSteps(run);
   if (hasEnded(run) || phase === 'held') {
     if (phase === since.phase) return [];
     const step = steps.find(({ isHeld }) => isHeld) ?? steps.findLast(({ attempts }) => attempts !== undefined);
     return [{ key, phase, attempt: step?.attempts, error: run.error }];
   }
+  if (unreportedFailure(run) !== undefined) return [];
+  // A retry has come during `onFailure`, so the job continues without an end.
+  if (since.unreported !== undefined) return [{ key, phase, ...since.unreported }];
   const failed = steps.filter((step) => hasFailedSince(step, since));
   return failed.map(({ attempts: attempt, error }) => ({ key, phase, attempt, error }));
 }

@@ -301,6 +301,42 @@ t('list, counts, cancel and retry take the phases of a workflow', async () => {
   assert.match(await failure(runs.cancel(unchecked({ phase: 'paused' }))), /has no phase paused/);
 });
 
+const ON_FAILURES = {
+  'no onFailure': {},
+  'an onFailure that returns at once': { onFailure: () => {} },
+  'a slow onFailure': { onFailure: () => topology.clock.wait(WORK_MS, new AbortController().signal) },
+  'an onFailure that fails': { onFailure: () => Promise.reject(new Error('no pager')) },
+};
+
+async function changesOfFailingJob(more: object) {
+  const run = () => (isDown ? Promise.reject(new Error('down')) : 'sent');
+  const runs = await open(defineJob({ ...settings, run, ...more }));
+  const changes: string[] = [];
+  runs.changes$.subscribe(({ phase, attempt, error }) => changes.push(`${phase} ${attempt} ${error}`));
+  isDown = true;
+  await runs.start(1, k);
+  return { runs, changes };
+}
+
+for (const [name, more] of Object.entries(ON_FAILURES))
+  t(`changes$ has the last failure of a job with ${name} once, with its attempt`, async () => {
+    const { changes } = await changesOfFailingJob(more);
+    await topology.advance(200 * MINUTE);
+    assert.equal(changes, ['delayed 1 down', 'failed 2 down']);
+  });
+
+t('changes$ has the last failure of a job that is retried during its onFailure', async () => {
+  let finish: (() => void) | undefined;
+  const onFailure = () => new Promise<void>((resolve) => (finish = resolve));
+  const { runs, changes } = await changesOfFailingJob({ onFailure, retry: { attempts: 1 } });
+  await topology.advance(100);
+  isDown = false;
+  await runs.retry('k');
+  finish?.();
+  await topology.advance(MINUTE);
+  assert.match(changes.join(), /^(waiting|running) 1 down,done 1 undefined$/);
+});
+
 t('with holds, a stream says when its run is held and resumes, also to a reader that was away', async () => {
   const runs = await open(flow);
   const changes: string[] = [];
