@@ -16,6 +16,7 @@ import { monotonicMs } from '../kit/clock.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import { clientOptionsOf } from './config/client-options.ts';
+import { sessionTimeoutOf } from './config/complete-ensemble.ts';
 import { type Connection, describeConnection } from './connection.ts';
 import { type EnsembleState, requireFreePorts } from './ensemble.ts';
 
@@ -203,8 +204,7 @@ export class ConnectedEnsemble {
 export async function connectEnsemble(config: EnsembleConfig, log: Log): Promise<ConnectedEnsemble> {
   const clients = await clientOptionsOf(config);
   await requireFreePorts(config);
-  const { minSessionTimeoutMs, maxSessionTimeoutMs } = config;
-  const sessionTimeoutMs = Math.min(Math.max(DEFAULTS.sessionTimeoutMs, minSessionTimeoutMs), maxSessionTimeoutMs);
+  const sessionTimeoutMs = sessionTimeoutOf(config);
   const ensemble = new ConnectedEnsemble({ connectString: config.connect ?? '', clients, sessionTimeoutMs, log });
   try {
     await ensemble.openPages(config);

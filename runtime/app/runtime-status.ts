@@ -7,6 +7,7 @@ import type { BackupStatus, DamagedPartition, DiskStatus } from '../ensemble/adm
 import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
 import type { PipelinesStatus } from '../events/pipeline/base/pipeline-status.ts';
+import type { StuckGroup } from '../events/topics/consume/stuck-groups.ts';
 import type { Connection } from './connection.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 
@@ -35,6 +36,8 @@ export interface RuntimeStatus {
   readonly leftBehind?: readonly Mismatch[];
   /** The znodes whose current value a reader's schema has refused. Absent if there are none. */
   readonly invalidZnodes?: readonly InvalidZnode[];
+  /** The consumer groups that an event holds up, in any process. Absent if there are none. */
+  readonly stuckGroups?: readonly StuckGroup[];
   /** The disk of the data directory. Absent unless the event log has files there, or a pipeline uses Kafka. */
   readonly disk?: DiskStatus;
   /** The continuous backup. Absent without `ensemble.backup`. */

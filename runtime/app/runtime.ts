@@ -41,6 +41,7 @@ import type { Observable } from '../kit/rxjs.ts';
 import type { MomentKeeper } from './backup/moment.ts';
 import type { Comparison } from './catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
+import { sessionTimeoutOf } from './config/complete-ensemble.ts';
 import type { LoadedConfig } from './config/load.ts';
 import { CoordinatedOperations, LazyCoordinator } from './coordination/coordinated-operations.ts';
 import type { Coordinator } from './coordination/coordinator.ts';
@@ -88,7 +89,7 @@ export class Runtime extends CoordinatedOperations {
   /** @internal Those of other processes too. */
   readonly consumers: OpenConsumers;
   /** @internal */
-  readonly warn = (text: string): void => this.#parts.context.log('warn', text);
+  readonly warn = (text: string, stack?: string): void => this.#parts.context.log('warn', text, stack);
   /** @internal Present with `backup.acknowledge`. Every call that changes data awaits it before it responds (E146). */
   readonly untilBackedUp: ((timeoutMs?: number) => Promise<void>) | undefined;
   /** @internal */
@@ -120,6 +121,11 @@ export class Runtime extends CoordinatedOperations {
     this.consumers = parts.consumers;
     this.untilBackedUp = parts.pipelines.untilBackedUp;
     this.onDeleted(() => this.#abandon());
+  }
+
+  /** @internal How long another process may be silent before it loses its locks and its partitions. */
+  get sessionTimeoutMs(): number {
+    return sessionTimeoutOf(this.#parts.role.config.ensemble);
   }
 
   /** @internal Calls the listener if the data directory is deleted. The runtime then closes itself. */

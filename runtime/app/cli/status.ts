@@ -6,6 +6,7 @@ import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { MemoryStatus, PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { lossAdvice } from '../../events/shared/loss-advice.ts';
 import { describeInvalid } from '../../events/shared/znode-values.ts';
+import { describeStuck } from '../../events/topics/consume/stuck-groups.ts';
 import { describeConnection } from '../connection.ts';
 import { type CombinedFlow, callMsOf, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';
 import type { ProcessStatus } from '../processes/process-reports.ts';
@@ -59,6 +60,7 @@ export function formatStatus(status: RuntimeStatus): string {
     ...formatDamage(damaged),
     ...(status.awaitsWorker ? ['', 'no process runs the pipelines: events are stored until a worker joins'] : []),
     ...(status.invalidZnodes === undefined ? [] : ['', ...status.invalidZnodes.map(describeInvalid)]),
+    ...(status.stuckGroups === undefined ? [] : ['', ...status.stuckGroups.map(describeStuck)]),
     ...(leftBehind.length === 0 ? [] : ['', ...leftBehind.map(textOfMismatch)]),
     ...(plugins.length === 0
       ? []

@@ -5,6 +5,7 @@ import { partText } from '../../../core/events/disk/disk-text.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
 import { pluginMessageOf } from '../../../core/kit/errors.ts';
 import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
+import { describeStuck, type StuckGroup } from '../../events/topics/consume/stuck-groups.ts';
 import { describeConnection } from '../connection.ts';
 import { callMsOf, describeHeld } from '../processes/combined-flows.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
@@ -99,6 +100,7 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
   }
   for (const { path, problem } of status.invalidZnodes ?? [])
     findings.push(warn('Invalid znode', `${path}: ${problem}`, 'Correct it. Its readers keep the last good value.'));
+  findings.push(...(status.stuckGroups ?? []).map(ofStuckGroup));
   const { backup, disk } = status;
   if (disk?.problem != null) {
     const advice = `Free up space. ${disk.largest.map((part) => `${partText(part).replace(/^./, (first) => first.toUpperCase())}.`).join(' ')}`;
@@ -126,6 +128,12 @@ export function findingsOfLetters(letters: readonly DeadLetter[]): readonly Find
   const error = pluginMessageOf(cause);
   const detail = `${count(letters.length, 'event')} failed permanently, most recently with: ${error.slice(0, 300)}`;
   return [{ ...warn('Dead letters', detail, 'Fix the cause and redrive them, or discard them.'), tab: 'failed' }];
+}
+
+function ofStuckGroup(stuck: StuckGroup): Finding {
+  const detail = describeStuck(stuck);
+  if (stuck.error === undefined) return warn('Consumer held up', detail, 'If the work hangs, restart its process.');
+  return bad('Consumer failing', detail, "Fix the cause, or reset the group's offset to skip the event.");
 }
 
 function stalls({ stall }: PipelineFacts): readonly Finding[] {

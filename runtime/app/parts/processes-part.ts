@@ -7,10 +7,12 @@ import type { EnsemblePart } from './ensemble-part.ts';
 import type { Part, PartContext, PartStart } from './part.ts';
 import type { PortsPart } from './ports-part.ts';
 import type { RolePart } from './role-part.ts';
+import type { TopicsPart } from './topics-part.ts';
 
 interface Uses {
   readonly ensemble: EnsemblePart;
   readonly role: RolePart;
+  readonly topics: TopicsPart;
   readonly ports: PortsPart;
 }
 
@@ -27,12 +29,17 @@ export class ProcessesPart implements Part {
   }
 
   async start({ host }: PartStart): Promise<void> {
-    const { ensemble, role, ports } = this.#uses;
+    const { ensemble, role, topics, ports } = this.#uses;
     const { log, signal } = this.#context;
     if (ensemble.here !== null || !role.runsPipelines) return;
     const { Processes } = await import('../processes/processes.ts');
     const { AllProcesses } = await import('../processes/all-processes.ts');
-    const all = new AllProcesses(host, { calls: () => membership.calls, znodes: ensemble.znodes, log });
+    const all = new AllProcesses(host, {
+      calls: () => membership.calls,
+      znodes: ensemble.znodes,
+      log,
+      stuckGroups: () => topics.stuckGroups(),
+    });
     const membership: Processes = new Processes({
       connect: (options) => ensemble.client(options),
       name: role.config.ensemble.name,

@@ -7,6 +7,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
+import { longestOfEachGroup } from '../../events/topics/consume/stuck-groups.ts';
 import type { Log } from '../../kit/logger.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { ContinuousBackup } from '../backup/continuous/continuous-backup.ts';
@@ -111,6 +112,8 @@ export class RuntimeParts {
     if (processes.length > 0) await this.pipelines.catalog?.dropForgotten();
     const leftBehind = (await this.pipelines.catalog?.findings()) ?? [];
     const invalidZnodes = await ensemble.invalidZnodes();
+    const reported = processes.flatMap(({ report }) => report?.stuckGroups ?? []);
+    const stuckGroups = longestOfEachGroup([...(await this.topics.stuckGroups()), ...reported]);
     const damaged = eventLog.current?.damaged() ?? [];
     const disk = eventLog.current?.upkeep.disk?.status ?? eventLog.storeDisk();
     // Each process measures for its report.
@@ -127,6 +130,7 @@ export class RuntimeParts {
       ...(role.awaitsWorker && role.hasWorkersData && { awaitsWorker: true }),
       ...(leftBehind.length > 0 && { leftBehind }),
       ...(invalidZnodes.length > 0 && { invalidZnodes }),
+      ...(stuckGroups.length > 0 && { stuckGroups }),
       ...(backup && { backup: backup.status }),
       plugins: (await this.pipelines.running?.health()) ?? [],
     };

@@ -6,6 +6,9 @@ import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import type { ConsumerOptions } from '../../events/topics/consume/consumer-options.ts';
 import type { DeliverySource } from '../../events/topics/consume/delivery-source.ts';
 import type { MemberSource } from '../../events/topics/consume/member-source.ts';
+import { settlesWithin } from '../../events/topics/consume/open-consumers.ts';
+import { type StuckGroup, StuckGroups } from '../../events/topics/consume/stuck-groups.ts';
+import { monotonicMs } from '../../kit/clock.ts';
 import type { TopicPlaces } from '../move/topic-places.ts';
 import { ExternalTopics, type OpenExternalTopic } from '../observers/external-topics.ts';
 import { LogObservers } from '../observers/log-observers.ts';
@@ -13,6 +16,9 @@ import type { EnsemblePart } from './ensemble-part.ts';
 import type { EventLogPart } from './event-log-part.ts';
 import type { Part, PartContext, PartStart } from './part.ts';
 import type { RolePart } from './role-part.ts';
+
+/** `status` must also respond while the ensemble, which has the offsets, does not. */
+const OFFSETS_WITHIN_MS = 1000;
 
 interface Uses {
   readonly ensemble: EnsemblePart;
@@ -25,6 +31,7 @@ export class TopicsPart implements Part {
   readonly #uses: Uses;
   readonly #logObservers = new LogObservers();
   readonly #externalTopics = new ExternalTopics();
+  readonly #stuck = new StuckGroups(monotonicMs);
   #places: TopicPlaces | null = null;
 
   constructor(context: PartContext, uses: Uses) {
@@ -89,7 +96,20 @@ export class TopicsPart implements Part {
     this.#checkGroup(topic, options.group);
     const member = await this.#joinAsMember(topic, options);
     this.#places?.addConsumer(`consumer ${options.group} of topic ${topic}`, member);
+    member.notes = this.#stuck.add(member, { topic, group: options.group });
     return member;
+  }
+
+  async stuckGroups(): Promise<readonly StuckGroup[]> {
+    const log = this.#uses.eventLog.current;
+    const logged = this.#stuck.list().filter(({ topic }) => this.isInEventLog(topic));
+    if (log != null && logged.length > 0) {
+      const checking = log.groups().then((summaries) => {
+        for (const { topic } of logged) this.#stuck.dropPassed(topic, summaries);
+      });
+      await settlesWithin(checking, OFFSETS_WITHIN_MS);
+    }
+    return this.#stuck.list();
   }
 
   async endGroups(): Promise<void> {

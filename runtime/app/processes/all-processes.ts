@@ -11,13 +11,14 @@ import type { TimelineOptions } from '../../events/pipeline/operations/keys/time
 import type { ReleaseOptions } from '../../events/pipeline/pipelines.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../events/shared/seams.ts';
+import type { StuckGroup } from '../../events/topics/consume/stuck-groups.ts';
 import type { Log } from '../../kit/logger.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import { FlowSampler } from '../page/flow-sampler.ts';
 import { ownCards } from '../page/pipeline-cards.ts';
 import type { PipelinesHost } from '../pipelines-host.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
-import { type ProcessStatus, reportOf } from './process-reports.ts';
+import { type ProcessReport, type ProcessStatus, reportOf } from './process-reports.ts';
 import { SharedErase } from './shared-erase.ts';
 import { SharedLetters } from './shared-letters.ts';
 
@@ -31,12 +32,9 @@ type Responses = ReturnType<typeof responsesOf>;
 type ValueOf<Name extends keyof Responses> = Awaited<ReturnType<Responses[Name]>>;
 
 /** A process of another release may call these, so add parameters and never change them. */
-function responsesOf(host: PipelinesHost, sampler: FlowSampler, measureWork: () => Promise<void>) {
+function responsesOf(host: PipelinesHost, sampler: FlowSampler, report: () => Promise<ProcessReport>) {
   return {
-    async report(_: null) {
-      await measureWork();
-      return await reportOf(host.pipelines, host.liveConfig);
-    },
+    report: (_: null) => report(),
     cards: (_: null) => ownCards(host, sampler),
     async runningTasks({ pipeline, ...request }: Of<TaskPageRequest>) {
       const { entries } = await host.pipelines.keys.tasks(pipeline, request);
@@ -64,6 +62,7 @@ interface AllProcessesOptions {
   readonly calls: () => ProcessCalls;
   readonly znodes: ZnodesWithChildren;
   readonly log: Log;
+  readonly stuckGroups: () => Promise<readonly StuckGroup[]>;
 }
 
 export class AllProcesses {
@@ -74,7 +73,7 @@ export class AllProcesses {
   readonly #erase: SharedErase;
   readonly #responses: ReadonlyMap<string, (params: never, signal: AbortSignal) => unknown>;
 
-  constructor(host: PipelinesHost, { calls, znodes, log }: AllProcessesOptions) {
+  constructor(host: PipelinesHost, { calls, znodes, log, stuckGroups }: AllProcessesOptions) {
     const { signal } = this.#closing;
     const sampler = new FlowSampler(log);
     signal.addEventListener('abort', () => sampler.close(), { once: true });
@@ -85,9 +84,11 @@ export class AllProcesses {
     this.#host = host;
     this.#calls = calls;
     this.#erase = new SharedErase(host, { calls, log });
-    this.#responses = new Map(
-      Object.entries({ ...responsesOf(host, sampler, () => this.measureWork()), ...this.#erase.responses }),
-    );
+    const report = async (): Promise<ProcessReport> => {
+      await this.measureWork();
+      return { ...(await reportOf(host.pipelines, host.liveConfig)), stuckGroups: await stuckGroups() };
+    };
+    this.#responses = new Map(Object.entries({ ...responsesOf(host, sampler, report), ...this.#erase.responses }));
   }
 
   async close(): Promise<void> {

@@ -3,6 +3,7 @@
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { PipelinesStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import type { StuckGroup } from '../../events/topics/consume/stuck-groups.ts';
 import type { ConfigCondition, LiveConfig } from '../live-config/live-config.ts';
 import type { ProcessFacts } from './process-facts.ts';
 
@@ -11,6 +12,8 @@ export interface ProcessReport extends PipelinesStatus {
   readonly lags: Readonly<Record<string, number | null>>;
   readonly config: ConfigCondition;
   readonly plugins: readonly PluginHealth[];
+  /** @internal Absent in older releases. */
+  readonly stuckGroups?: readonly StuckGroup[];
 }
 
 /** A process and its report. */

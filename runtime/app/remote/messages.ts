@@ -72,6 +72,8 @@ export interface DeliveriesPiece extends MemberStatus, WithRecords {
   readonly lost?: readonly number[];
   /** Whether `runtime.handOver` has arrived. Older versions don't say. */
   readonly handsOver?: boolean;
+  /** How long the reader may be silent. Older versions don't say, and have neither `runtime.heartbeat` nor `runtime.holdUp`. */
+  readonly sessionTimeoutMs?: number;
 }
 
 /** Responses to a guest's batch of requests, each with its index in the batch. */

@@ -9,13 +9,14 @@ import { withRecordJson } from '../../../core/events/envelope/record-json.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { ConsumerOptions } from '../../events/topics/consume/consumer-options.ts';
-import type { DeliverySource } from '../../events/topics/consume/delivery-source.ts';
+import type { DeliverySource, HoldUp } from '../../events/topics/consume/delivery-source.ts';
 import { type HttpLink, RuntimeConnectionError } from './http-link.ts';
 import { type DeliveriesPiece, type MemberStatus, type Outcome, valueIn } from './messages.ts';
 
 /** How many deliveries a consumer with `ack: 'auto'` is sent ahead of its commits. */
 const AHEAD_MAX = 4096;
 const RETRY_MS = 100;
+const HEARTBEATS_PER_SESSION = 3;
 const LEAVE_WITHIN_MS = 2000;
 /** More than a member is ever assigned partitions. */
 const ASSIGNMENTS = 2 ** 32;
@@ -37,6 +38,10 @@ class Membership {
   released: readonly number[] = [];
   /** Until the process has confirmed that it hands partitions over, it may give them to another member at any time. */
   awaitsHandovers = true;
+  /** False if the process is of an older version. */
+  takesHoldUps = false;
+  /** The latest report, until it is sent. */
+  holdUp: (HoldUp & { readonly delivery: number }) | null = null;
 
   constructor(id: string) {
     this.id = id;
@@ -130,6 +135,15 @@ export class RemoteMember implements DeliverySource {
     return numbers.length === deliveries.length && !numbers.some((number) => lost.has(number));
   }
 
+  reportHoldUp(delivery: Delivery, holdUp: HoldUp): void {
+    const membership = this.#membership;
+    const number = membership?.out.get(placeOf(delivery));
+    if (!membership?.takesHoldUps || number === undefined) return;
+    membership.holdUp = { ...holdUp, delivery: number };
+    // In the queue of acknowledgments, for which `close` waits.
+    this.#acks.run(() => this.#sendHoldUp(membership)).catch(() => {}); // this process's log has it
+  }
+
   handOverWithin(ms: number): void {
     this.#handoverMs = ms;
     this.#askForHandovers();
@@ -166,12 +180,15 @@ export class RemoteMember implements DeliverySource {
     await this.#leave(membership);
   }
 
-  #take({ member, deliveries, records, leaving, lost = NONE, handsOver = true, ...status }: DeliveriesPiece): void {
+  #take({ sessionTimeoutMs, ...piece }: DeliveriesPiece): void {
+    const { member, deliveries, records, leaving, lost = NONE, handsOver = true, ...status } = piece;
     if (member === this.#left) return;
     const isNew = this.#membership?.id !== member;
     if (this.#membership === null || isNew) {
       this.#membership = new Membership(member);
       this.#joins += 1;
+      this.#membership.takesHoldUps = sessionTimeoutMs !== undefined;
+      if (sessionTimeoutMs !== undefined) this.#startHeartbeats(this.#membership, sessionTimeoutMs);
     }
     const membership = this.#membership;
     const hasChanged = lost.length + (leaving?.length ?? 0) + this.leaving().length > 0;
@@ -190,6 +207,23 @@ export class RemoteMember implements DeliverySource {
     }
     this.#wake?.();
     if (hasChanged) this.#listener();
+  }
+
+  #startHeartbeats(membership: Membership, sessionTimeoutMs: number): void {
+    // The first one precedes the request for handovers, so a `consume` starts no work before the process watches it.
+    this.#tell(membership, 'runtime.heartbeat', {});
+    const { signal } = membership.ending;
+    const body = JSON.stringify({ member: membership.id });
+    // The others must not wait behind a slow commit, or behind publishes that fill the small pool of connections.
+    const beat = () => this.#link.call('runtime.heartbeat', body, { signal, isLong: true }).catch(() => {}); // another follows
+    const timer = setInterval(beat, sessionTimeoutMs / HEARTBEATS_PER_SESSION).unref();
+    signal.addEventListener('abort', () => clearInterval(timer));
+  }
+
+  async #sendHoldUp(membership: Membership): Promise<void> {
+    const { holdUp } = membership;
+    membership.holdUp = null;
+    if (holdUp !== null) await this.#send(membership, 'runtime.holdUp', holdUp);
   }
 
   #askForHandovers(): void {

@@ -129,7 +129,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   protected transport: Transport;
   readonly #link: HttpLink;
   readonly #batches = new PublishBatches(() => this.transport);
-  readonly #warn: (text: string) => void;
+  readonly #warn: (text: string, stack?: string) => void;
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   /** Resolves once the process knows all subscriptions, so that a subscriber sees what its program publishes next. Null if it does. */
   #subscribed: Promise<void> | null = null;
@@ -146,7 +146,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     this.http = new HttpTransport(link);
     this.transport = this.http;
     this.hostLog = log;
-    this.#warn = (text) => log('warn', text);
+    this.#warn = (text, stack) => log('warn', text, stack);
     this.#warnOfJson = jsonWarnings(log, () => true);
   }
 

@@ -1,15 +1,26 @@
 /**
  * A member of a consumer group whose reader is in another process (remote/remote-member.ts). It sends deliveries ahead, up to
  * `unackedMax`, and tells the reader which of them it has lost, and which partitions wait for its release.
+ *
+ * A frozen reader keeps its connection open. So the member leaves the group once the reader is silent for a session timeout (E431).
  */
 
 import { randomUUID } from 'node:crypto';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { recordsJsonOf } from '../../../core/events/envelope/record-json.ts';
 import { PULL_MAX, STOP_TIMEOUT_MS } from '../../events/topics/consume/consumer-options.ts';
-import type { DeliverySource } from '../../events/topics/consume/delivery-source.ts';
+import type { DeliverySource, HoldUp } from '../../events/topics/consume/delivery-source.ts';
 import { type OpenConsumer, settlesWithin } from '../../events/topics/consume/open-consumers.ts';
 import type { DeliveriesPiece } from '../remote/messages.ts';
+
+/** We count silence in ticks of a timer, so that a freeze of this process does not count against the reader. */
+const SESSION_TICKS = 10;
+
+interface RelayOptions {
+  readonly unackedMax: number;
+  readonly sessionTimeoutMs: number;
+  readonly warn: (text: string) => void;
+}
 
 export class RelayedMember implements OpenConsumer {
   /** Random, and only its reader knows it. */
@@ -17,6 +28,7 @@ export class RelayedMember implements OpenConsumer {
   readonly source: DeliverySource;
   isWork = false;
   readonly #unackedMax: number;
+  readonly #sessionTimeoutMs: number;
   readonly #warn: (text: string) => void;
   /** Deliveries that are sent and not acknowledged, by their number. */
   readonly #out = new Map<number, Delivery>();
@@ -30,12 +42,15 @@ export class RelayedMember implements OpenConsumer {
   /** During a stop, the partitions in which the reader may still be working. */
   #awaited: Set<number> | null = null;
   #commits = 0;
+  #ticker: NodeJS.Timeout | undefined;
+  #silentTicks = 0;
   #onFinished = (): void => {};
   #finishing: Promise<boolean> | null = null;
 
-  constructor(source: DeliverySource, unackedMax: number, warn: (text: string) => void) {
+  constructor(source: DeliverySource, { unackedMax, sessionTimeoutMs, warn }: RelayOptions) {
     this.source = source;
     this.#unackedMax = unackedMax;
+    this.#sessionTimeoutMs = sessionTimeoutMs;
     this.#warn = warn;
     source.onChange(() => this.#onChange());
     void source.ended.then(() => this.#endWith({}));
@@ -55,6 +70,7 @@ export class RelayedMember implements OpenConsumer {
 
   /** Resolves after the commit, with the numbers that were not outstanding. */
   async acknowledge(numbers: readonly number[]): Promise<readonly number[]> {
+    this.#silentTicks = 0;
     const deliveries: Delivery[] = [];
     const lost: number[] = [];
     for (const number of numbers) {
@@ -72,6 +88,18 @@ export class RelayedMember implements OpenConsumer {
       this.#commits -= 1;
       this.#checkFinished();
     }
+  }
+
+  /** The first one starts the timer, because a reader of an older version sends none. */
+  onHeartbeat(): void {
+    this.#silentTicks = 0;
+    if (this.#end !== null) return;
+    this.#ticker ??= setInterval(() => this.#onTick(), this.#sessionTimeoutMs / SESSION_TICKS).unref();
+  }
+
+  reportHoldUp(number: number, holdUp: HoldUp): void {
+    const delivery = this.#out.get(number);
+    if (delivery !== undefined) this.source.reportHoldUp(delivery, holdUp);
   }
 
   /** The reader is a `consume`. */
@@ -112,6 +140,19 @@ export class RelayedMember implements OpenConsumer {
     if (this.#end !== null || (this.#commits === 0 && ![...this.#out.values()].some(isOpen))) this.#onFinished();
   }
 
+  #onTick(): void {
+    this.#silentTicks += 1;
+    if (this.#silentTicks <= SESSION_TICKS) return;
+    const forMs = this.#sessionTimeoutMs;
+    const cause = `its process was frozen or unreachable for ${forMs} ms`;
+    this.#warn(`loses its partitions, and the group gets its open events again: ${cause}`);
+    const [oldest] = this.#out.keys();
+    if (oldest !== undefined) this.reportHoldUp(oldest, { events: 1, forMs, error: cause });
+    this.#endWith({ error: new Error(`it has lost its partitions, because ${cause}`) });
+    // The stream may be full, and would then end only when the reader wakes up.
+    this.source.close().catch(() => {}); // the event log has closed
+  }
+
   #nextPiece(): DeliveriesPiece {
     const { source } = this;
     const isStopping = this.#awaited !== null;
@@ -127,6 +168,7 @@ export class RelayedMember implements OpenConsumer {
       lag: source.lag(),
       lost,
       handsOver: this.isWork,
+      sessionTimeoutMs: this.#sessionTimeoutMs,
       deliveries,
       records: recordsJsonOf(deliveries.map(({ event }) => event)),
     };
@@ -154,6 +196,7 @@ export class RelayedMember implements OpenConsumer {
 
   #endWith(end: { readonly error?: unknown }): void {
     this.#end ??= end;
+    clearInterval(this.#ticker);
     this.#onChange();
   }
 }

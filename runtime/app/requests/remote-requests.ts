@@ -9,6 +9,7 @@ import { type AdminContext, type AdminRequestGroup, answered, streamed } from '.
 import { hasCalls } from '../../events/pipeline/running/lifecycle/end-pipelines.ts';
 import {
   type ConsumerOptions,
+  ERROR_CHARS_MAX,
   PULL_MAX,
   TIMER_MAX_MS,
   UNACKED_MAX,
@@ -90,6 +91,13 @@ const REQUESTS = {
   ),
   'runtime.ack': answered('traffic', { member, numbers: list(count()) }, (params) =>
     outcomeOf(() => MEMBERS.get(params.member)?.acknowledge(params.numbers) ?? params.numbers),
+  ),
+  'runtime.heartbeat': answered('traffic', { member }, (params) => MEMBERS.get(params.member)?.onHeartbeat()),
+  'runtime.holdUp': answered(
+    'traffic',
+    { member, delivery: count(), events: count(), forMs: count(), error: optional(text()) },
+    ({ member: id, delivery, error, ...holdUp }) =>
+      MEMBERS.get(id)?.reportHoldUp(delivery, { ...holdUp, error: error?.slice(0, ERROR_CHARS_MAX) }),
   ),
   'runtime.handOver': answered('change', { member, withinMs: number({ min: 0, max: TIMER_MAX_MS }) }, (params) =>
     MEMBERS.get(params.member)?.handOverWithin(params.withinMs),
@@ -222,7 +230,8 @@ async function* deliveriesOf(
 ): AsyncGenerator<DeliveriesPiece> {
   const source = await host.joinGroup(name, options);
   const warn = (text: string): void => host.warn(`consumer ${options.group} of topic ${name} ${text}`);
-  const relayed = new RelayedMember(source, options.unackedMax ?? PULL_MAX, warn);
+  const { unackedMax = PULL_MAX } = options;
+  const relayed = new RelayedMember(source, { unackedMax, sessionTimeoutMs: host.sessionTimeoutMs, warn });
   const close = (): Promise<void> => source.close().catch(() => {}); // the event log has closed
   MEMBERS.set(relayed.id, relayed);
   host.consumers.add(relayed, source.ended);

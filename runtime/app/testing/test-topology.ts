@@ -427,7 +427,7 @@ export class TestTopology extends CoordinatedOperations {
       void source.ended.then(() => life.unsubscribe());
       return source;
     };
-    const warn = (text: string): void => record.log.warn(text);
+    const warn = (text: string, stack?: string): void => record.log.warn(text, stack);
     checkConsume(options, work);
     const tracked: ConsumeWork<Topic, Batch, Promise<Awaited<Result>>> = (events, context) =>
       this.#parts.calls.track(`consumer ${options.group}`, context.signal, () => work(events, context));

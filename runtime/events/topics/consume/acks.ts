@@ -3,6 +3,7 @@
  * would then end each program that awaits its `ack`.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
@@ -10,12 +11,16 @@ import type { DeliverySource } from './delivery-source.ts';
 
 /** One cause usually hits hundreds of deliveries. */
 const WARN_EVERY_MS = 10_000;
+/** How long calls may follow each other without a turn of the event loop. */
+const BLOCKING_MAX_MS = 1000;
 
 export class Acks {
   readonly #source: DeliverySource;
   readonly #warn: (text: string) => void;
   readonly #pending = new Set<Promise<unknown>>();
   #hasEnded = false;
+  /** When the first work of this turn of the event loop began. */
+  #turnBeganMs: number | null = null;
   #warnedMs = Number.NEGATIVE_INFINITY;
 
   /** @param warn  gets what follows the consumer's name */
@@ -42,6 +47,25 @@ export class Acks {
   /** Resolves once all that was sent so far has its outcome. Never rejects. */
   settled(): Promise<unknown> {
     return Promise.all(this.#pending);
+  }
+
+  /**
+   * Ask before you start more work, and await `catchUp` if it is true. Synchronous work on a backlog would otherwise keep all
+   * acknowledgments and heartbeats in this process, which would then lose its partitions as a frozen one does.
+   */
+  areStarved(): boolean {
+    if (this.#turnBeganMs !== null) return monotonicMs() - this.#turnBeganMs > BLOCKING_MAX_MS;
+    this.#turnBeganMs = monotonicMs();
+    void nextTurn().then(() => {
+      this.#turnBeganMs = null;
+    });
+    return false;
+  }
+
+  /** Never rejects. */
+  async catchUp(): Promise<void> {
+    await nextTurn();
+    await this.settled();
   }
 
   #report(cause: string): void {

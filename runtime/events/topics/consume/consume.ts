@@ -11,9 +11,11 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Subscriber } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { WorkQueue } from '../../../../core/events/groups/work-queue.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { EventDataError, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { isObservable, Observable } from '../../../kit/rxjs.ts';
 import { Attempt, type Caller, type Ending } from '../../shared/attempt.ts';
@@ -31,16 +33,17 @@ import {
   STOP_TIMEOUT_MS,
   UNACKED_MAX,
 } from './consumer-options.ts';
-import type { DeliverySource } from './delivery-source.ts';
+import type { DeliverySource, HoldUp } from './delivery-source.ts';
 import { type OpenConsumer, type OpenConsumers, settlesWithin } from './open-consumers.ts';
-import { nameOf, readDelivery, reportInvalid } from './typed-deliveries.ts';
+import { describeEvents, holdUpBy } from './stuck-groups.ts';
+import { readDelivery, reportInvalid } from './typed-deliveries.ts';
 
 /** What `consume` needs from a runtime. */
 export interface ConsumeHost {
   readonly consumers: OpenConsumers;
   readonly clock: Clock;
   readonly join: (topic: string, options: ConsumerOptions) => Promise<DeliverySource>;
-  readonly warn: (text: string) => void;
+  readonly warn: (text: string, stack?: string) => void;
 }
 
 interface Plan {
@@ -60,7 +63,7 @@ export function consume<Topic extends TopicRef, Batch extends ConsumeBatch | und
   // The topic's definition checks the events, and `batch` decides between one and a list.
   const plan = { topic, options, work: work as Plan['work'] };
   const name = `consumer ${options.group} of topic ${topicName(topic)}`;
-  const warn = (text: string): void => host.warn(`${name} ${text}`);
+  const warn = (text: string, stack?: string): void => host.warn(`${name} ${text}`, stack);
   return new Observable((subscriber) => {
     if (host.consumers.isEnding) {
       warn('does not start, because the runtime is stopping');
@@ -192,12 +195,15 @@ class Calls {
     onTimeout: (call, afterMs) => this.#onSlow(call, afterMs),
     onEnd: (call, ending) => void this.#onEnd(call, ending),
   };
+  /** When each running call began that has outlasted `STALL_MS`, the oldest first. */
+  readonly #hanging = new Map<Call, number>();
   /** The longest duration of a call that the log has. */
   #slowestMs = 0;
   /** The number of events that have started, and whose commit has no outcome yet. */
   #uncommitted = 0;
   #reading: 'idle' | 'pulling' | 'failed' = 'idle';
   #isStarting = true;
+  #isCatchingUp = false;
   #failure: { readonly error: unknown } | null = null;
   /** Ends the wait for a fuller batch. */
   #batchTimer: AbortController | null = null;
@@ -260,6 +266,8 @@ class Calls {
     const mayStart = (delivery: Delivery): boolean =>
       this.#source.isOut(delivery) && !this.#source.leaving().includes(delivery.partition);
     while (this.#isStarting && this.#running.size < (this.#plan.options.concurrency ?? 1)) {
+      if (this.#isCatchingUp || this.#queue.size === 0) return;
+      if (this.#acks.areStarved()) return void this.#catchUp();
       const next = this.#queue.next(clock.elapsedMs(), mayStart);
       if (next.type === 'none') return;
       if (next.type === 'wait') return this.#awaitBatch(next.ms);
@@ -268,6 +276,13 @@ class Calls {
       this.#batchTimer = null;
       this.#call(next.items);
     }
+  }
+
+  async #catchUp(): Promise<void> {
+    this.#isCatchingUp = true;
+    await this.#acks.catchUp();
+    this.#isCatchingUp = false;
+    this.#step();
   }
 
   #awaitBatch(ms: number): void {
@@ -305,19 +320,40 @@ class Calls {
   }
 
   /** Logs only a new record, so that work which is always slow does not flood the log. A call that hangs soon sets one. */
-  #onSlow({ work, isAborted }: Call, afterMs: number): void {
-    if (isAborted || afterMs <= this.#slowestMs) return;
+  #onSlow(call: Call, afterMs: number): void {
+    const { work, isAborted } = call;
+    if (isAborted) return;
+    this.#hanging.set(call, monotonicMs() - afterMs);
+    this.#reportOldestCall();
+    if (afterMs <= this.#slowestMs) return;
     this.#slowestMs = afterMs;
     this.#host.warn(`has worked on ${describe(work)} for ${afterMs / 1000} s, and keeps waiting: it has no timeout`);
+  }
+
+  #reportOldestCall(): void {
+    const [oldest] = this.#hanging;
+    if (oldest === undefined) return;
+    const [call, beganMs] = oldest;
+    this.#reportHoldUp(call.work, { forMs: monotonicMs() - beganMs });
+  }
+
+  /** The first failure is the last report. A failure during a stop says nothing about the event. */
+  #reportHoldUp(deliveries: readonly Delivery[], cause: Omit<HoldUp, 'events'>): void {
+    if (this.#failure !== null || this.#host.consumers.isEnding) return;
+    const first = deliveries.find((delivery) => this.#source.isOut(delivery));
+    if (first !== undefined) this.#source.reportHoldUp(first, { ...cause, events: deliveries.length });
   }
 
   /** Never rejects. After an abort, the log has the cause, and the group gets the events again. */
   async #onEnd(call: Call, ending: Ending<void>): Promise<void> {
     const deliveries = call.work;
-    if (ending.type === 'threw')
+    if (ending.type === 'threw') {
+      this.#reportHoldUp(deliveries, holdUpBy(ending.error));
       this.#fail(ending.error, `has failed at ${describe(deliveries)}, which its next subscription gets again`);
+    }
     const commit = ending.type === 'returned' ? this.#acks.send(deliveries) : null;
     this.#running.delete(call);
+    if (this.#hanging.delete(call)) this.#reportOldestCall();
     this.#queue.end(deliveries);
     this.#step();
     await commit?.catch(() => {}); // it is logged, and the next commit has these offsets too
@@ -359,13 +395,16 @@ class Calls {
     try {
       await reportInvalid(delivery, error, this.#plan.options);
       await this.#acks.send([delivery]);
+    } catch (failure) {
+      this.#reportHoldUp([delivery], holdUpBy(failure));
+      throw failure;
     } finally {
       this.#uncommitted -= 1;
     }
   }
 
   #fail(error: unknown, what: string): void {
-    this.#host.warn(`${what}: ${messageOf(error)}`);
+    this.#host.warn(`${what}: ${messageOf(error)}`, failureOf(error).stack);
     this.#failure ??= { error };
   }
 
@@ -382,11 +421,14 @@ class Calls {
     if (fresh.length === 0) return;
     const what = describe(fresh.flatMap(({ work }) => work));
     this.#host.warn(`aborts its work on ${what}, which the group gets again: ${cause}`);
-    for (const call of fresh) call.abort(new Error(`the consumer aborts this work: ${cause}`));
+    for (const call of fresh) {
+      this.#hanging.delete(call);
+      call.abort(new Error(`the consumer aborts this work: ${cause}`));
+    }
+    this.#reportOldestCall();
   }
 }
 
 function describe([first, ...more]: readonly Delivery[]): string {
-  const name = first === undefined ? 'no event' : nameOf(first);
-  return more.length === 0 ? name : `${name} and ${more.length} more`;
+  return first === undefined ? 'no event' : describeEvents(first, 1 + more.length);
 }

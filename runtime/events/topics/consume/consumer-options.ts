@@ -11,6 +11,8 @@ export const STOP_TIMEOUT_MS = 10_000;
 export const TIMER_MAX_MS = 2 ** 31 - 1;
 /** A consumer logs a warning once it has waited this long for the user's code. */
 export const STALL_MS = 10_000;
+/** How much of an error's message `status` shows. */
+export const ERROR_CHARS_MAX = 1000;
 
 /** Options for consuming a topic in a consumer group. */
 export interface ConsumerOptions {

@@ -18,12 +18,14 @@ import type { Observable, Subscriber } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import { EventDataError, type EventOf, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { observable, Observable as RxObservable } from '../../../kit/rxjs.ts';
 import { Acks } from './acks.ts';
 import { type ConsumerOptions, PULL_MAX, STALL_MS, STOP_TIMEOUT_MS } from './consumer-options.ts';
 import type { DeliverySource } from './delivery-source.ts';
 import { type OpenConsumers, settlesWithin } from './open-consumers.ts';
+import { describeEvents, holdUpBy } from './stuck-groups.ts';
 import { readDelivery, reportInvalid } from './typed-deliveries.ts';
 
 export interface Acknowledgeable {
@@ -97,6 +99,8 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   /** The newest subscriber, or loop with `ack: 'manual'`. */
   #reader: Reader | null = null;
   #seeks = 0;
+  /** The delivery that the body of a loop works on, until it is reported as hanging. */
+  #inLoop: { readonly delivery: Delivery; readonly beganMs: number } | null = null;
   #hasEnded = false;
   readonly #warned = new Set<string>();
 
@@ -123,7 +127,9 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
       for (const delivery of this.#open) if (!source.isOut(delivery)) this.#open.delete(delivery);
       this.#checkIdle();
     });
+    const watching = setInterval(() => this.#checkLoop(), STALL_MS / 2).unref();
     void source.ended.then(() => {
+      clearInterval(watching);
       this.#hasEnded = true;
       this.#onRoom?.();
       this.#onIdle?.();
@@ -187,6 +193,22 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.#parts.warn(`consumer ${this.group} of topic ${this.topic} ${text}`);
   }
 
+  #checkLoop(): void {
+    if (this.#inLoop === null) return;
+    const { delivery, beganMs } = this.#inLoop;
+    const forMs = monotonicMs() - beganMs;
+    if (forMs < STALL_MS || !this.#open.has(delivery)) return;
+    this.#inLoop = null;
+    this.#warn(`has worked on ${describeEvents(delivery, 1)} for ${Math.floor(forMs / 1000)} s, and keeps waiting`);
+    this.#source.reportHoldUp(delivery, { events: 1, forMs });
+  }
+
+  #onFull(unackedMax: number): void {
+    this.#warn(stallText(unackedMax));
+    const [oldest] = this.#unacked;
+    if (oldest !== undefined) this.#source.reportHoldUp(oldest, { events: 1, forMs: STALL_MS });
+  }
+
   #warnOnce(text: string): void {
     if (!this.#warned.has(text)) this.#warn(text);
     this.#warned.add(text);
@@ -241,7 +263,9 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
         const delivery = this.#left.shift();
         if (delivery === undefined || !this.#mayDeliver(delivery)) continue;
         this.#open.add(delivery);
+        this.#inLoop = { delivery, beganMs: monotonicMs() };
         yield delivery;
+        this.#inLoop = null;
       }
     } finally {
       loop.closed = true;
@@ -254,11 +278,14 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
       let passed = 0;
       try {
         for (const delivery of pulled) {
+          if (this.#acks.areStarved()) await this.#acks.catchUp();
           if (this.#stopping.signal.aborted) return;
           if (this.#mayDeliver(delivery)) {
             const seeks = this.#seeks;
             this.#open.add(delivery);
+            this.#inLoop = { delivery, beganMs: monotonicMs() };
             yield delivery;
+            this.#inLoop = null;
             // A loop that seeks expects no commit of its event, and needs no warning.
             if (seeks === this.#seeks || this.#source.isOut(delivery)) this.#noteHandled(delivery);
           }
@@ -330,6 +357,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   /** Waits until something can be delivered. @returns false once closed, and during a stop */
   async #ready(max: number): Promise<boolean> {
     const { signal } = this.#stopping;
+    if (this.#acks.areStarved()) await this.#acks.catchUp();
     while (this.#left.length === 0 && !signal.aborted) {
       this.#filling ??= raceAbort(this.#fill(max), signal)
         .catch((error: unknown) => (signal.aborted ? false : Promise.reject(error)))
@@ -367,7 +395,12 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   }
 
   async #skip(delivery: Delivery, error: EventDataError): Promise<void> {
-    await reportInvalid(delivery, error, this.#parts.options);
+    try {
+      await reportInvalid(delivery, error, this.#parts.options);
+    } catch (failure) {
+      this.#source.reportHoldUp(delivery, holdUpBy(failure));
+      throw failure;
+    }
     void this.settle([delivery]);
   }
 
@@ -390,7 +423,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   async #room(): Promise<number> {
     const { unackedMax = PULL_MAX } = this.#parts.options;
     while (this.#unacked.size >= unackedMax && !this.#hasEnded) {
-      const stall = setTimeout(() => this.#warn(stallText(unackedMax)), STALL_MS).unref();
+      const stall = setTimeout(() => this.#onFull(unackedMax), STALL_MS).unref();
       await new Promise<void>((resolve) => {
         this.#onRoom = resolve;
       });

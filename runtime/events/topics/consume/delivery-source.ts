@@ -3,6 +3,16 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 
+/** Why a reader does not settle a delivery. */
+export interface HoldUp {
+  /** The size of the batch that begins with the delivery, or 1. */
+  readonly events: number;
+  /** How long its work has hung. */
+  readonly forMs: number;
+  /** Set if its work has failed. */
+  readonly error?: string | undefined;
+}
+
 /** A member of a group, in this process or in another. It has one reader. */
 export interface DeliverySource {
   partitions(): readonly number[];
@@ -15,6 +25,8 @@ export interface DeliverySource {
   isOut(delivery: Delivery): boolean;
   /** Resolves after the commit, with false if one of them was not outstanding. */
   settle(deliveries: readonly Delivery[]): Promise<boolean>;
+  /** Lets `status` show that this outstanding delivery holds up the group. */
+  reportHoldUp(delivery: Delivery, holdUp: HoldUp): void;
   seek(to: TopicPlace, partition?: number): Promise<void>;
   /** From now on, a rebalance waits this long for `release` before it takes a partition. */
   handOverWithin(ms: number): void;

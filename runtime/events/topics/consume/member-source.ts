@@ -5,8 +5,9 @@ import type { BrokerMember } from '../../../../core/hooks/steps.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
 import type { EventLog } from '../event-log.ts';
 import { type ConsumerOptions, STOP_TIMEOUT_MS } from './consumer-options.ts';
-import type { DeliverySource } from './delivery-source.ts';
+import type { DeliverySource, HoldUp } from './delivery-source.ts';
 import { settlesWithin } from './open-consumers.ts';
+import type { MemberNotes } from './stuck-groups.ts';
 
 /** Gives pulled events the data that their schema decodes. */
 export type Decode = (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
@@ -31,6 +32,8 @@ export class MemberSource implements DeliverySource {
   readonly seek: DeliverySource['seek'];
   /** Tells the reader that the member has ended without `close`. */
   end = (): void => {};
+  /** Null in a test topology, which has no status of groups. */
+  notes: MemberNotes | null = null;
   readonly #parts: MemberParts;
   /** By partition, the function that lets it go. An entry stays until the member has lost the partition. */
   readonly #handovers = new Map<number, () => void>();
@@ -70,11 +73,16 @@ export class MemberSource implements DeliverySource {
   async settle(deliveries: readonly Delivery[]): Promise<boolean> {
     const { member } = this.#parts;
     const ours = deliveries.filter((delivery) => member.isOut(delivery));
+    this.notes?.settled(ours);
     member.hurry();
     const commit = member.settle(ours);
     this.#commits = Promise.allSettled([this.#commits, commit]).then(() => null);
     await commit;
     return ours.length === deliveries.length;
+  }
+
+  reportHoldUp(delivery: Delivery, holdUp: HoldUp): void {
+    if (this.isOut(delivery)) this.notes?.heldUp(delivery, holdUp);
   }
 
   /** Resolves once each `settle` so far has its outcome. */

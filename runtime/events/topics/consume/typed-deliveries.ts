@@ -3,6 +3,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { EventDataError, readEvent, type TopicRef } from '../../../../core/hooks/topic-definition.ts';
 import type { ConsumerOptions } from './consumer-options.ts';
+import { describeEvents } from './stuck-groups.ts';
 
 type Reading = Delivery | EventDataError;
 
@@ -21,11 +22,7 @@ export async function reportInvalid(
   error: EventDataError,
   { onInvalid }: Pick<ConsumerOptions, 'onInvalid'>,
 ): Promise<void> {
-  error.message = `${nameOf(delivery)} ${error.message}`;
+  error.message = `${describeEvents(delivery, 1)} ${error.message}`;
   if (onInvalid === undefined) throw Object.assign(error, { message: `${error.message} (set onInvalid to skip it)` });
   await onInvalid(error, delivery);
-}
-
-export function nameOf({ offset, partition }: Delivery): string {
-  return `the event at offset ${offset} of partition ${partition}`;
 }

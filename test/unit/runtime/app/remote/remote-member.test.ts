@@ -9,7 +9,7 @@ const t = suite('app/remote/remote member');
 const EVENT = { specversion: '1.0', id: '1', source: '/', type: 'order' } as const;
 
 /** A member that is sent one delivery as it joins, and then asks for handovers as `consume` does. */
-async function join(first: Partial<DeliveriesPiece>, call = async () => ({})) {
+async function join(first: Partial<DeliveriesPiece>, call = async (_route: string) => ({})) {
   let send = (_: Partial<DeliveriesPiece>): void => {};
   const follow = (_: string, { onPiece }: { onPiece(piece: DeliveriesPiece): void }) => {
     send = (piece) => onPiece({ member: 'm', partitions: [0], leaving: [], lag: 0, deliveries: [], ...piece });
@@ -22,7 +22,7 @@ async function join(first: Partial<DeliveriesPiece>, call = async () => ({})) {
   const pulled: boolean[] = [];
   void member.pull(1).then((some) => pulled.push(...(some ?? []).map((one) => member.isOut(one))));
   await nextTurn();
-  return { send, pulled };
+  return { member, send, pulled };
 }
 
 for (const lost of [[], [0]])
@@ -40,6 +40,20 @@ t('it does not wait for an older process, which confirms nothing', async () => {
 
 t('it does not wait if its request for handovers fails', async () => {
   assert.equal((await join({ handsOver: false }, () => Promise.reject(new Error('refused')))).pulled, [true]);
+});
+
+t('an older process gets neither heartbeats nor reports, because it has no routes for them', async () => {
+  for (const [first, expected] of [
+    [{}, 'runtime.handOver'],
+    [{ sessionTimeoutMs: 2 ** 30 }, 'runtime.heartbeat runtime.handOver runtime.holdUp'],
+  ] as const) {
+    const routes: string[] = [];
+    const { member, send } = await join(first, async (route) => ({ value: routes.push(route) }));
+    send({ deliveries: [{ topic: 'orders', partition: 0, offset: 1, key: null, event: EVENT }] });
+    for (const delivery of (await member.pull(1)) ?? []) member.reportHoldUp(delivery, { events: 1, forMs: 0 });
+    await nextTurn();
+    assert.is(routes.join(' '), expected);
+  }
 });
 
 t.run();

@@ -23,6 +23,7 @@ const source: DeliverySource = {
   leaving: () => [],
   release() {},
   onChange() {},
+  reportHoldUp() {},
   close: done,
   ended: done(),
 };
