@@ -52,6 +52,7 @@ const anyRun = object({
   status: oneOf('not-started', 'running', 'held', 'done', 'failed', 'cancelled'),
   undoing: optional(oneOf('failed', 'cancelled')),
   version: optional(count),
+  round: optional(count),
   callers: list(text),
 });
 const head = object({ token: text, order: count, bytes: count });

@@ -108,6 +108,8 @@ export interface WorkflowRun<Result = unknown> {
   phase?: RunPhase | undefined;
   /** The workflow's `version` when the run began. */
   version?: number | undefined;
+  /** From 2, after `continueAsNew`. Then `version`, `id`, `startedAtMs`, `steps` and the event's data are those of this round. */
+  round?: number | undefined;
   /** It comes from `defineJob`. */
   isJob?: true | undefined;
   /** The run whose `child` or `call` has started it. `pipeline` is the first name that its pipeline had. */

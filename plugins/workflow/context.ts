@@ -117,9 +117,14 @@ export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>>
 }[keyof Branches];
 
 /** The second argument of `run`. New members go here, because the fakes in users' tests implement the exported types. */
-export interface ProvidedContext<Options = undefined> extends LiveContext<Options, Logging> {
+export interface ProvidedContext<Options = undefined, Data = unknown> extends LiveContext<Options, Logging> {
   /** Writes to the app's log, with the pipeline and the run's key. It is quiet in replays. */
   readonly log: Logging['log'];
+  /**
+   * Return its value from `run` to end this round, and begin the next with `data` and the current `version`. The run keeps its unread
+   * events. Its steps are dropped, and can no longer be undone.
+   */
+  continueAsNew(...data: undefined extends Data ? [data?: Data] : [data: Data]): never;
 }
 
 /** A `FullContext` with `child`, whose steps and undos can read live configuration with `get`. */

@@ -83,7 +83,13 @@ export function defineWorkflow<
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
 >(
   definition: WithLiveOnFailure<
-    WorkflowOptions<Topic, Options, Input, Result, ProvidedContext<NoInfer<Options>>>,
+    WorkflowOptions<
+      Topic,
+      Options,
+      Input,
+      Result,
+      ProvidedContext<NoInfer<Options>, StartData<NoInfer<Topic>, NoInfer<Input>>>
+    >,
     Topic,
     Input
   >,

@@ -58,6 +58,7 @@ function cancel(turn: Turn, command: Cancel): boolean {
 /** @param why  becomes the run's error */
 export function cancelOpenRun({ run, cached }: Turn, why: string): void {
   if (run.head.stuck) cached.replay = null;
+  if (run.result?.nextRound !== undefined) run.setResult(undefined);
   beginCancel(run.head, why, run.pending.size);
 }
 

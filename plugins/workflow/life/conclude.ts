@@ -10,9 +10,12 @@ import { findSwallowedEvent } from '../old-rules/swallowed-events.ts';
 import { allowFix } from '../replay/plain-awaits.ts';
 import { recordEmits, recordShown } from '../replay/record.ts';
 import type { Replay, Request } from '../replay/replay.ts';
+import { hasReturnedMarker, NOT_RETURNED } from '../steps/continue-as-new.ts';
 import { isDeclared, UnsupportedError } from '../steps/step-error.ts';
 import { andMore } from '../stored/labels.ts';
-import { beginFailure, beginReturn, noteSwallowedEvent } from '../stored/transitions.ts';
+import type { NextRound } from '../stored/records.ts';
+import { beginFailure, beginReturn, endRound, noteSwallowedEvent } from '../stored/transitions.ts';
+import { checkedRound } from './rounds.ts';
 import type { Turn } from './turn.ts';
 
 const NAMED_MAX = 5;
@@ -26,11 +29,28 @@ export async function conclude(turn: Turn, replay: Replay): Promise<void> {
   if (rules.holdsErrors) holdIfInDoubt(turn, replay);
   else if (returned === null) holdIfDeployIsAtFault(turn, replay);
   if (head.stuck) return;
+  if (replay.nextRound !== null) return await concludeRound(turn, replay);
   if (returned !== null) beginReturn(head);
   const hasSentAll = await recordEmits(replay);
   if (!hasSentAll) return;
   if (returned !== null && replay.misuse === null) await storeResult(turn, replay, returned.value);
   else onError(turn, replay.error);
+}
+
+async function concludeRound(turn: Turn, replay: Replay): Promise<void> {
+  if (!hasReturnedMarker(replay)) return turn.hold(NOT_RETURNED);
+  let nextRound: NextRound;
+  try {
+    nextRound = await checkedRound(turn, replay.nextRound?.data);
+  } catch (error) {
+    return turn.hold(error);
+  }
+  endRound(turn.run.head);
+  const hasSentAll = await recordEmits(replay);
+  if (!hasSentAll) return;
+  if (replay.misuse !== null) return turn.hold(replay.misuse);
+  turn.run.setResult({ nextRound });
+  dropUnawaited(replay);
 }
 
 function holdIfInDoubt(turn: Turn, replay: Replay): void {
@@ -50,7 +70,7 @@ function holdIfDeployIsAtFault(turn: Turn, replay: Replay): void {
 function onError(turn: Turn, error: unknown): void {
   const { head, rules } = turn.run;
   const HoldingError = rules.holdsErrors ? UsageError : UnsupportedError;
-  if (head.hasReturned || error instanceof HoldingError) return turn.hold(error);
+  if (head.hasReturned || head.hasEndedRound || error instanceof HoldingError) return turn.hold(error);
   const step = error instanceof StepError ? error.step : undefined;
   const isOnPurpose = step === undefined && propertiesOf(error).retryable === false && !(error instanceof UsageError);
   beginFailure(head, {
@@ -72,6 +92,10 @@ async function storeResult(turn: Turn, replay: Replay, returned: unknown): Promi
   } catch (error) {
     return turn.hold(error);
   }
+  dropUnawaited(replay);
+}
+
+function dropUnawaited(replay: Replay): void {
   const awaitable = [...replay.requests.values()].filter(({ kind }) => kind !== 'emit');
   const forgotten = awaitable.filter((request) => replay.open.has(request) || !request.use.isAwaited);
   dropForgotten(replay, forgotten);

@@ -4,12 +4,15 @@ import { idOf, ON_FAILURE } from '../../runs/run-state.ts';
 import { recordEmits, recordRequests } from '../replay/record.ts';
 import type { Replay, Request } from '../replay/replay.ts';
 import { isStartedChild, stopChild } from '../steps/child.ts';
+import { hasReturnedMarker } from '../steps/continue-as-new.ts';
 import { cancelChild } from '../steps/send.ts';
+import { undoesSteps } from '../stored/phases.ts';
 import type { StoredStep } from '../stored/records.ts';
-import { confirmCancel, endRun, withdrawCancel } from '../stored/transitions.ts';
+import { confirmCancel, endRound, endRun, withdrawCancel } from '../stored/transitions.ts';
 import { applyRetry } from './commands.ts';
 import { conclude, dropForgotten } from './conclude.ts';
 import { awaitsOnFailure } from './on-failure.ts';
+import { beginNextRound } from './rounds.ts';
 import { awaitsReply, reportOutliving, reportUnread, stopStep } from './stop.ts';
 import type { Turn } from './turn.ts';
 import { abortUndos, undoNext } from './undo.ts';
@@ -24,7 +27,9 @@ export async function finish(turn: Turn): Promise<void> {
     const isComplete = await stage(turn);
     if (!isComplete) return;
   }
-  if (!awaitsOnFailure(turn.cached)) end(turn);
+  const nextRound = turn.run.result?.nextRound;
+  if (nextRound !== undefined) beginNextRound(turn, nextRound);
+  else if (!awaitsOnFailure(turn.cached)) end(turn);
 }
 
 /** The steps that an ending run waits for still continue `run`, but nothing new starts. */
@@ -43,9 +48,12 @@ async function passOnResults(turn: Turn): Promise<boolean> {
 /** A cancel lets the emits after a running step through, and is too late if that was the last step. */
 async function passOnDuringCancel(turn: Turn, replay: Replay): Promise<boolean> {
   await replay.settleUntilEnd();
+  if (!replay.isRepeating && hasReturnedMarker(replay)) endRound(turn.run.head);
+  // The cancel is too late for this round, but in time for the next.
+  if (turn.run.head.hasEndedRound) return await recordEmits(replay);
   // New code that returns early, or emits, does not overrule the cancel.
   if (replay.isRepeating) return await recordRequests(replay, [...replay.unrecorded].filter(isPendingEmit));
-  if (replay.returned === null) return await recordEmits(replay);
+  if (replay.returned === null || replay.nextRound !== null) return await recordEmits(replay);
   withdrawCancel(turn.run.head);
   turn.warn('late cancel', 'its cancel is ignored: run has returned after the step that was running');
   await conclude(turn, replay);
@@ -80,7 +88,7 @@ function stopPendingStep(turn: Turn, record: StoredStep, runningAttempt: number 
 
 /** Before the first undo, sends the `cancelWith` of each call that may still be at work. */
 function cancelCalls({ run, cached }: Turn): boolean {
-  if (!run.head.undoing || cached.toUndo !== null) return true;
+  if (!run.head.undoing || run.head.hasEndedRound || cached.toUndo !== null) return true;
   for (const record of run.steps.values()) {
     if (run.isFull) break;
     cancelChild(run, record);
@@ -92,7 +100,7 @@ async function undoSteps(turn: Turn): Promise<boolean> {
   const { head } = turn.run;
   confirmCancel(head);
   if (head.skipsUndo) abortUndos(turn.cached);
-  else if (head.undoing) return (await undoNext(turn)) === undefined;
+  else if (undoesSteps(head)) return (await undoNext(turn)) === undefined;
   return true;
 }
 

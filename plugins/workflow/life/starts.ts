@@ -61,7 +61,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   if (original !== undefined && answerRepeat(turn, original, event, caller)) return;
   if (workflow.restart) return await restart(turn, event, call, caller);
   // A request gets its outcome as its reply.
-  if (caller === null) rememberJoin(run, event, caller, { start: run.start, number: head.number });
+  if (caller === null) rememberJoin(run, event, caller);
   join(turn, event, caller);
 }
 
@@ -94,7 +94,7 @@ async function restart(turn: Turn, event: CloudEvent, call: Handling, caller: st
   const action = run.row.start;
   const isRepeatedRequest = action === 'runNextIfNew' && caller !== null && hasSameData(run, event);
   if (action === 'join' || isRepeatedRequest) {
-    rememberJoin(run, event, caller, { start: run.start, number: head.number });
+    rememberJoin(run, event, caller);
     return join(turn, event, caller);
   }
   const start = { ...(await checked(turn, event, call)), number: takeNumber(head) };
@@ -208,8 +208,11 @@ function isResent({ start }: Run, { id, source }: CloudEvent): boolean {
   return id === start?.event.id && source === start.event.source;
 }
 
-function hasSameData({ start }: Pick<Run, 'start'>, { data }: CloudEvent): boolean {
-  return isDeepStrictEqual(copyOf(data), start?.event.data);
+function hasSameData(
+  { start, extras }: Run | (NewStart & { readonly extras?: undefined }),
+  { data }: CloudEvent,
+): boolean {
+  return isDeepStrictEqual(copyOf(data), (extras?.first ?? start?.event)?.data);
 }
 
 function refuse({ replies, warn }: Turn, { type, id }: CloudEvent, caller: string | null, why: string): void {
@@ -234,14 +237,9 @@ function withCaller({ run, replies }: Turn, before: readonly string[], caller: s
 }
 
 /** Remembers a start that finds a run in its way. With the same data it shares that run, and otherwise it is dropped. */
-function rememberJoin(
-  run: Run,
-  event: CloudEvent,
-  caller: string | null,
-  found: Pick<Run, 'start'> & Pick<NewStart, 'number'>,
-): void {
-  const { number = 0 } = found;
-  if (hasSameData(found, event)) return remember(run, event, { run: number });
+function rememberJoin(run: Run, event: CloudEvent, caller: string | null, next?: NewStart): void {
+  const { number = 0 } = next ?? run.head;
+  if (hasSameData(next ?? run, event)) return remember(run, event, { run: number });
   const atMs = caller === null ? run.nowMs : NEVER_HANDLED_MS;
   remember(run, event, { run: number, atMs, dropped: 'otherData' });
 }
@@ -251,7 +249,8 @@ function remember(run: Run, event: CloudEvent, fate: KnownStart): void {
   run.setExtra('starts', withStart(earlier, event, { atMs: run.nowMs, ...fate, digest: dataDigestOf(event.data) }));
 }
 
-function firstStartOf({ start, nowMs }: Run): KnownStarts {
+function firstStartOf({ start, extras, nowMs }: Run): KnownStarts {
   if (start === undefined) return [];
-  return withStart([], start.event, { atMs: nowMs, run: 0, digest: dataDigestOf(start.event.data) });
+  const { data } = extras.first ?? start.event;
+  return withStart([], start.event, { atMs: nowMs, run: 0, digest: dataDigestOf(data) });
 }

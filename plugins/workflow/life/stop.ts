@@ -3,6 +3,7 @@
 import { labelOf } from '../../runs/run-state.ts';
 import { cancelChild } from '../steps/send.ts';
 import { andMore } from '../stored/labels.ts';
+import { undoesSteps } from '../stored/phases.ts';
 import type { StoredStep } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
 import type { Turn } from './turn.ts';
@@ -36,7 +37,7 @@ function isUnansweredCall({ kind, task, heldIn }: StoredStep): boolean {
 
 /** @returns whether the record is a call whose undo still waits for its reply */
 export function awaitsReply({ run, isDue, warn }: Turn, record: StoredStep): boolean {
-  const willBeUndone = record.hasUndo && run.head.undoing && !run.head.skipsUndo;
+  const willBeUndone = record.hasUndo && undoesSteps(run.head);
   if (!willBeUndone || !isUnansweredCall(record)) return false;
   cancelChild(run, record);
   if (record.lastAttempt === undefined) run.save(record, { lastAttempt: 1, dueAtMs: run.nowMs + REPLY_WAIT_MS });

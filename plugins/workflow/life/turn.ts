@@ -26,7 +26,7 @@ export class Turn {
   /** This turn's timer. Its data is the deadline that it was set for, so firing it early ends only that wait. */
   timer: Timer | undefined;
   event: StoredEvent | undefined;
-  /** Whether this turn has replaced the key's run. */
+  /** Whether this turn has replaced the key's run, or its round. */
   hasReplaced = false;
   /** The earliest time at which the run has something to do. */
   wakeAtMs = Infinity;

@@ -131,9 +131,9 @@ export class RunCache {
 }
 
 /** A result that is a string takes no more than its text, and `run` needs no copy of it. */
-function weightOf({ head: { bytes, order }, steps }: Run): number {
+function weightOf({ head: { bytes, order, replacedUpTo = 0 }, steps }: Run): number {
   let chars = 0;
   if (steps.size <= WEIGHED_STEPS_MAX)
     for (const { result } of steps.values()) if (typeof result === 'string') chars += result.length;
-  return heapBytesOf({ bytes: Math.max(0, bytes - chars), order }) + 1.5 * chars;
+  return heapBytesOf({ bytes: Math.max(0, bytes - chars), order, replacedUpTo }) + 1.5 * chars;
 }

@@ -140,6 +140,8 @@ export class Replay {
   settledUpTo = 0;
   /** The last call of `show`, until a turn takes it. */
   shown: { readonly value: unknown } | undefined;
+  /** The marker that `continueAsNew` has given to `run`. */
+  nextRound: { readonly data: unknown } | null = null;
   /** The unsettled branches that have no open request. */
   readonly idle = new Set<Branch>();
   /** The requests that have lost a `race`, or are children that are being stopped, and whose records are pending. */
@@ -264,7 +266,7 @@ export class Replay {
   }
 
   /** Whether `run` itself is calling, and may still ask for something. @throws UsageError inside a step */
-  accepts(what: StepName | 'race' | 'show'): boolean {
+  accepts(what: StepName | 'race' | 'show' | 'continueAsNew'): boolean {
     const label = (): string => (typeof what === 'string' ? what : labelOf(what));
     const { inside, branches } = scopes.getStore() ?? {};
     if (inside !== undefined) {

@@ -6,6 +6,7 @@ import { asStored } from '../../runs/values.ts';
 import type { WaitOptions } from '../context.ts';
 import type { SimilarWaits } from '../old-rules/lost-waits.ts';
 import { child } from '../steps/child.ts';
+import { continueAsNew } from '../steps/continue-as-new.ts';
 import { call, emit } from '../steps/send.ts';
 import { step } from '../steps/step.ts';
 import { sleep, sleepUntil, waitFor } from '../steps/waits.ts';
@@ -29,6 +30,7 @@ export async function startReplay(run: Run, services: RunServices): Promise<Repl
     map: (items, each, options) => map(replay, items, each, options),
     race: (branches) => race(replay, branches),
     show: (json) => show(replay, json),
+    continueAsNew: (data) => continueAsNew(replay, data),
     version: run.head.version ?? 0,
     now: () => replay.nowMs,
     log: logOf(replay),

@@ -58,7 +58,7 @@ function storeValues(run: Run, { shown, event, result: value }: WorkflowRun): vo
   if (!isDeepStrictEqual(event, run.start?.event)) run.setStart(event && { event });
   const isDone = run.head.status === 'done';
   // A run that has returned shows its result only once it is done, and keeps it until then.
-  if (!isDone && run.head.hasReturned) return;
+  if (!isDone && (run.head.hasReturned || run.head.hasEndedRound)) return;
   const result = isDone ? copyOf({ value }) : undefined;
   if (!isDeepStrictEqual(result, run.result)) run.setResult(result);
 }

@@ -7,7 +7,7 @@ import type { ErrorRecord, WorkflowRun } from '../../runs/run-state.ts';
 
 type ShownFields = Pick<
   WorkflowRun,
-  'workflow' | 'id' | 'startedAtMs' | 'endedAtMs' | 'undoing' | 'error' | 'stack' | 'version' | 'dueAtMs'
+  'workflow' | 'id' | 'startedAtMs' | 'endedAtMs' | 'undoing' | 'error' | 'stack' | 'version' | 'dueAtMs' | 'round'
 >;
 
 export interface RunHead extends Refusal, Readonly<ShownFields> {
@@ -29,6 +29,8 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   readonly number?: number;
   /** Steps and events up to this number belong to a run that it has replaced. Each commit removes some. */
   readonly replacedUpTo?: number;
+  /** If set, it takes the place of `replacedUpTo` for events, because a new round keeps them. */
+  readonly earlyReplacedUpTo?: number;
   /** See result-requests.ts. */
   readonly asked?: { readonly waiting: Askers } | undefined;
   readonly kept?: KeptOutcomes | undefined;
@@ -44,6 +46,8 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   readonly earlyCount?: number | undefined;
   /** `run` has returned, so nothing will be undone. */
   readonly hasReturned?: true;
+  /** `run` has returned `continueAsNew`. A cancel still ends the run, but undoes nothing. */
+  readonly hasEndedRound?: true;
   /** A cancel waits for running steps, whose results still reach `run`. */
   readonly isCancelling?: true;
   /** A cancel has asked for no further undos. */

@@ -2,6 +2,7 @@
  * A run's life, as one table of phase by input. The handler, the handle, the page and the commands all ask it.
  *
  *     empty ──▶ delayed ──▶ advancing ─┬─ run returns ──────▶ returning ───────────▶ done
+ *                                      ├─ continueAsNew ────▶ continuing ──────────▶ advancing
  *                                      ├─ a declared error ─▶ failing (undo) ──────▶ failed
  *                                      └─ a cancel ─────────▶ cancelling (undo) ───▶ cancelled
  *
@@ -16,7 +17,8 @@ export type Phase =
   /** It waits for its `delayMs`. */
   | 'delayed'
   | 'advancing'
-  /** These three wait for running steps, and the last two then for their undos. */
+  /** These four wait for running steps, and the last two then for their undos. */
+  | 'continuing'
   | 'returning'
   | 'failing'
   | 'cancelling'
@@ -27,6 +29,8 @@ export type Phase =
 /** What decides a run's life. A `RunHead` has it, and so has a whole `WorkflowRun`. */
 export interface Life extends Pick<WorkflowRun, 'status' | 'undoing' | 'dueAtMs' | 'version'> {
   readonly hasReturned?: true;
+  readonly hasEndedRound?: true;
+  readonly skipsUndo?: true | undefined;
   readonly held?: object | undefined;
 }
 
@@ -68,6 +72,7 @@ const TABLE = {
   empty:      { start: 'begin',        event: 'keep',   cancel: null,     skipUndo: null,           retry: null, repeat: null },
   delayed:    { start: 'join',         event: 'keep',   cancel: 'cancel', skipUndo: 'cancel',       retry: null, repeat: null },
   advancing:  { start: 'join',         event: 'keep',   cancel: 'cancel', skipUndo: 'cancel',       retry: null, repeat: null },
+  continuing: { start: 'join',         event: 'keep',   cancel: 'cancel', skipUndo: 'cancel',       retry: null, repeat: null },
   returning:  { start: 'join',         event: 'ignore', cancel: null,     skipUndo: null,           retry: null, repeat: null },
   failing:    { start: 'runNextIfNew', event: 'ignore', cancel: null,     skipUndo: 'cancelEnding', retry: null, repeat: null },
   cancelling: { start: 'runNext',      event: 'ignore', cancel: null,     skipUndo: 'cancelEnding', retry: null, repeat: null },
@@ -108,12 +113,17 @@ export function rulesOf({ version }: Life): Rules {
   return version === undefined ? OLD_RULES : RULES;
 }
 
-export function phaseOf({ status, undoing, hasReturned, dueAtMs }: Life): Phase {
+export function phaseOf({ status, undoing, hasReturned, hasEndedRound, dueAtMs }: Life): Phase {
   if (status === 'not-started') return 'empty';
   if (status !== 'running' && status !== 'held') return status;
   if (undoing !== undefined) return undoing === 'failed' ? 'failing' : 'cancelling';
+  if (hasEndedRound) return 'continuing';
   if (hasReturned) return 'returning';
   return dueAtMs === undefined ? 'advancing' : 'delayed';
+}
+
+export function undoesSteps({ undoing, skipsUndo, hasEndedRound }: Life): boolean {
+  return undoing !== undefined && !skipsUndo && !hasEndedRound;
 }
 
 export function rowOf(life: Life): Row {

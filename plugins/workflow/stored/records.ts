@@ -93,6 +93,12 @@ export interface StoredStart {
   output?: SchemaOutput | undefined;
 }
 
+/** What `run` has passed to `continueAsNew`. */
+export interface NextRound {
+  readonly data?: unknown;
+  readonly output: SchemaOutput;
+}
+
 /** A start that has passed its schema. */
 export interface NewStart extends Pick<RunHead, 'id' | 'cause' | 'dueAtMs' | 'callers'> {
   readonly number?: number | undefined;
@@ -127,8 +133,9 @@ export function isHeld({ retries = 0 }: RunHead, { status, heldIn }: StoredStep)
   return status === 'pending' && heldIn === retries;
 }
 
-export function isLeftover({ replacedUpTo }: RunHead, entry: string): boolean {
-  return replacedUpTo !== undefined && Number(/^(?:step|early)\/(\d+)$/.exec(entry)?.[1]) <= replacedUpTo;
+export function isLeftover({ replacedUpTo, earlyReplacedUpTo = replacedUpTo }: RunHead, entry: string): boolean {
+  const upTo = entry.startsWith('early/') ? earlyReplacedUpTo : replacedUpTo;
+  return upTo !== undefined && Number(/^(?:step|early)\/(\d+)$/.exec(entry)?.[1]) <= upTo;
 }
 
 export function byOrder(a: Pick<StoredStep, 'order'>, b: Pick<StoredStep, 'order'>): number {

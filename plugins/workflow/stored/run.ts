@@ -4,6 +4,7 @@
  *     state             `RunHead`: the status, and what else is small
  *     start, result     entries: the starting event, and what `run` has returned
  *     shown             an entry: what `run` has passed to `show`
+ *     first             an entry: the data of the first round, with which a repeated start is compared
  *     starts, next      entries: the starts that the key remembers, and the one that waits for the run's end
  *     id/<number>       entries: the last other events that the key has had
  *     outcome/<number>  entries: how recently replaced runs have ended
@@ -26,6 +27,7 @@ import {
   isHeld,
   isLeftover,
   type NewStart,
+  type NextRound,
   type StoredEvent,
   type StoredStart,
   type StoredStep,
@@ -43,6 +45,7 @@ const UNITS = Object.entries({ h: 3_600_000, min: 60_000, s: 1000 });
 /** The entries that a run has at most once, and seldom. */
 interface Extras {
   shown?: { readonly value?: unknown } | undefined;
+  first?: { readonly data?: unknown } | undefined;
   next?: NewStart | undefined;
   starts?: KnownStarts | undefined;
 }
@@ -50,7 +53,7 @@ interface Extras {
 export class Run {
   readonly head: RunHead;
   start: StoredStart | undefined;
-  result: { readonly value?: unknown } | undefined;
+  result: { readonly value?: unknown; readonly nextRound?: NextRound } | undefined;
   /** By id, the oldest first. */
   readonly steps = new Map<string, StoredStep>();
   readonly pending = new Set<StoredStep>();
@@ -87,7 +90,7 @@ export class Run {
     for (const { name, value } of entries) {
       if (name === 'start') this.start = value as StoredStart;
       else if (name === 'result') this.result = value as Run['result'];
-      else if (['shown', 'next', 'starts'].includes(name)) Object.assign(this.extras, { [name]: value });
+      else if (['shown', 'first', 'next', 'starts'].includes(name)) Object.assign(this.extras, { [name]: value });
       else if (name.startsWith(KNOWN_EVENT_PREFIX)) this.knownEvents.load(name, value as KnownEvent);
       else if (isLeftover(head, name)) this.#leftovers.push(name);
       else if (name.startsWith('step/')) this.#index(value as StoredStep);
@@ -173,7 +176,18 @@ export class Run {
     for (const all of [this.steps, this.early, this.pending, this.held]) all.clear();
     clearRun(this.head);
     this.setResult(undefined);
+    this.setExtra('first', undefined);
     this.setExtra('shown', undefined);
+  }
+
+  /** Makes room for the run's next round. Call it after `beginRound`. */
+  clearRound(start: StoredStart): void {
+    for (const step of this.steps.values()) this.#leftovers.push(entryName('step', step));
+    this.steps.clear();
+    this.setResult(undefined);
+    this.setStart(start);
+    addBytes(this.head, sizeOf(start.event.data));
+    for (const { event } of this.early.values()) addBytes(this.head, sizeOf(event));
   }
 
   /** Records a step as pending. It may have been abandoned or reset before. */

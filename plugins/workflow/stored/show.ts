@@ -22,6 +22,7 @@ const HEAD = [
   'error',
   'dueAtMs',
   'version',
+  'round',
 ] as const;
 const ATTEMPTS = ['status', 'attempts', 'error', 'stack', 'dueAtMs', 'unavailableSinceMs', 'endedAtMs'] as const;
 const STEP = [

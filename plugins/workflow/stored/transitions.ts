@@ -21,16 +21,18 @@ type Fields = { readonly [Name in keyof RunHead]?: RunHead[Name] | undefined };
 /** The phases from which each transition may leave. */
 const LEAVES = {
   beginRun: ['empty'],
-  beginReturn: ['advancing', 'returning'],
+  beginReturn: ['advancing', 'returning', 'continuing'],
+  endRound: ['advancing', 'returning', 'continuing', 'cancelling'],
+  beginRound: ['continuing'],
   beginFailure: ['advancing'],
-  beginCancel: ['delayed', 'advancing'],
+  beginCancel: ['delayed', 'advancing', 'continuing'],
   withdrawCancel: ['cancelling'],
   cancelEnding: ['failing', 'cancelling', 'failed'],
   reopen: ['failed', 'cancelled'],
 } as const satisfies Record<string, readonly Phase[]>;
 
 /** What belongs to one ending of a run, besides its error. */
-const ENDING = ['stack', 'failure', 'isExpected', 'skipsUndo', 'retry'] as const;
+const ENDING = ['stack', 'failure', 'isExpected', 'skipsUndo', 'retry', 'hasEndedRound'] as const;
 const REFUSAL_CHARS_MAX = 1000;
 
 function set(head: RunHead, fields: Fields): void {
@@ -68,11 +70,30 @@ export function endDelay(head: RunHead): void {
 export function beginReturn(head: RunHead): void {
   checkPhase(head, 'beginReturn');
   set(head, { hasReturned: true });
+  clear(head, 'hasEndedRound');
 }
 
 /** The run is held before it has stored its result. So a cancel can undo it again, and a fix can take another path. */
 export function withdrawReturn(head: RunHead): void {
+  if (head.undoing === undefined) clear(head, 'hasReturned', 'hasEndedRound');
+}
+
+/** `run` has returned `continueAsNew`. */
+export function endRound(head: RunHead): void {
+  checkPhase(head, 'endRound');
+  set(head, { hasEndedRound: true });
   clear(head, 'hasReturned');
+}
+
+export function beginRound(
+  head: RunHead,
+  next: { readonly id: string; readonly nowMs: number; readonly version: number },
+): void {
+  checkPhase(head, 'beginRound');
+  const { round = 1, order, replacedUpTo = 0, earlyReplacedUpTo = replacedUpTo } = head;
+  clear(head, 'hasEndedRound', 'consumed', 'reportedUpTo', 'hasItemThrown');
+  set(head, { round: round + 1, id: next.id, startedAtMs: next.nowMs, version: next.version });
+  set(head, { replacedUpTo: order, earlyReplacedUpTo, bytes: 0 });
 }
 
 export function beginFailure(head: RunHead, cause: Pick<Fields, 'error' | 'stack' | 'failure' | 'isExpected'>): void {
@@ -98,7 +119,9 @@ export function clearRun(head: RunHead): void {
 /** The results of pending steps still reach `run`, unless the whole run was held. @param why  becomes the run's error */
 export function beginCancel(head: RunHead, why: string, pendingSteps: number): void {
   checkPhase(head, 'beginCancel');
-  if (head.stuck === undefined && pendingSteps > 0) set(head, { isCancelling: true });
+  // A round that has ended may have emits left to send.
+  const hasWorkLeft = pendingSteps > 0 || head.hasEndedRound;
+  if (head.stuck === undefined && hasWorkLeft) set(head, { isCancelling: true });
   set(head, { undoing: 'cancelled', error: why });
   releaseRun(head);
 }
@@ -209,6 +232,7 @@ export function applyEdit(head: RunHead, edited: WorkflowRun): void {
   const hasMoved = status !== head.status || undoing !== head.undoing || id !== head.id;
   if (hasMoved) clear(head, 'hasReturned', 'isCancelling', 'stuck', ...ENDING);
   set(head, { workflow, status, id, startedAtMs, endedAtMs, callers, undoing, error, dueAtMs, version });
+  if (edited.round !== undefined) set(head, { round: edited.round });
   if (status === 'running' && undoing === undefined) clear(head, 'error');
 }
 
