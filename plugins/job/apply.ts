@@ -11,7 +11,7 @@ import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
 import { proceed } from './proceed.ts';
 import { type Job, type JobRecord, type Next, shownRefusal } from './record.ts';
-import { answerRepeat, rememberStart } from './repeats.ts';
+import { answerRepeat, isKeyTaken, refuseTakenKey, rememberStart } from './repeats.ts';
 import { begin, START_ACTIONS } from './starts.ts';
 import { beginTurn, type Circumstances, type Rules, type Turn } from './turn.ts';
 
@@ -54,6 +54,7 @@ function onStart(turn: Turn, input: StartInput): void {
   if (job === undefined) return begin(turn, input, 0);
   if (answerRepeat(turn, job, input)) return;
   if (record.starts === undefined) rememberStart(turn, job.start, job.number);
+  if (isKeyTaken(job, input)) return refuseTakenKey(turn, input);
   const action = rowFor(turn, job)[input.ifOpen];
   START_ACTIONS[action](turn, job, input);
   rememberStart(turn, input.start);

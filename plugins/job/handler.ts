@@ -109,7 +109,7 @@ export class JobHandler {
     const caller = call.replyLater();
     const start = startOf(call, reading, { caller, output: output === 'same' ? undefined : output });
     if (!isOwned(call.event)) return this.#apply(call, start);
-    return this.#apply(call, start, (turn) => noteOwner(turn, caller));
+    return this.#apply(call, start, (turn) => noteOwner(turn, call.event, caller));
   }
 
   async #isRepeat(call: Call): Promise<boolean> {

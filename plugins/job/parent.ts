@@ -8,8 +8,8 @@ import type { Job } from './record.ts';
 import type { Turn } from './turn.ts';
 
 /** Call it after the parent's start. */
-export function noteOwner({ record: { job } }: Turn, caller: string | null): void {
-  if (job !== undefined && caller !== null) job.owner = caller;
+export function noteOwner({ record: { job } }: Turn, start: CloudEvent, caller: string | null): void {
+  if (job !== undefined && caller !== null && isSameChild(start, job.start.event)) job.owner = caller;
 }
 
 /** Call it after the parent's cancel, which gets its reply once the job has ended. */

@@ -2,7 +2,16 @@
 
 import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
 import { DATA_DIGEST_CHARS, dataDigestOf, identityOf, reusedIdWarning } from '../runs/ids.ts';
-import { findOriginal, type KeyStarts, type KnownStart, withStart } from '../runs/known-starts.ts';
+import {
+  DROP_REASONS,
+  findOriginal,
+  findStart,
+  type KeyStarts,
+  type KnownStart,
+  NEVER_HANDLED_MS,
+  withStart,
+} from '../runs/known-starts.ts';
+import { hasChosenKey, keyIsTaken } from '../runs/owner.ts';
 import { answer, isExhausted, retry } from './actions.ts';
 import type { StartInput } from './inputs.ts';
 import { isEnd } from './phases.ts';
@@ -81,6 +90,24 @@ function rejoin(turn: Turn, job: Job, input: StartInput): void {
   if (workflowcall === 'retry') retry(turn, job);
   addCaller(turn, job, caller);
   if (isEnd(job.phase)) answer(turn, job);
+}
+
+/** A child neither joins another job, nor lets others change it. One that has used up its attempts is open, because its parent waits. */
+export function isKeyTaken(job: Job, { start }: StartInput): boolean {
+  if (hasChosenKey(job.start.event)) return !isEnd(job.phase) || isExhausted(job);
+  return hasChosenKey(start.event) && !isEnd(job.phase);
+}
+
+export function refuseTakenKey(turn: Turn, input: StartInput): void {
+  const { record } = turn;
+  const { start, caller } = input;
+  if (hasChosenKey(start.event)) turn.replies.push(keyIsTaken(caller, 'open'));
+  else refuse(turn, input, DROP_REASONS.taken);
+  // A parent asks again and again, which must not push out the key's other ids.
+  if (findStart(startsOf(record), start.event) !== undefined) return;
+  const atMs = caller === null ? turn.nowMs : NEVER_HANDLED_MS;
+  const fate = { atMs, run: latestRun(record), digest: digestOfData(start.data), dropped: 'taken' } as const;
+  record.starts = withStart(record.starts ?? [], start.event, fate);
 }
 
 function refuse(turn: Turn, { start, caller }: StartInput, why: string): void {

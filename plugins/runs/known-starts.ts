@@ -11,6 +11,7 @@ import { IDS_MAX, identityOf } from './ids.ts';
 export const DROP_REASONS = {
   ignored: "its job was open, and ifOpen is 'ignore'",
   otherData: 'the key already has a run with other data',
+  taken: 'the key has another run, and a child shares its run with nobody',
 } as const;
 
 export type DropReason = keyof typeof DROP_REASONS;

@@ -20,6 +20,28 @@ export const INTERRUPTED_JOB = 'InterruptedJob';
 /** Why a child that is ending holds its parent. */
 export const PAUSED = 'its pipeline is paused, so it cannot end. Both continue once you resume it';
 
+/** The attribute `workflowowned` of a start whose parent has chosen the child's key. Others may use such a key too (E342). */
+export const CHOSEN_KEY = 'key';
+
+/** The names of the cause with which a key refuses a child, because it has another run. */
+export const TAKEN = { open: 'KeyHasOpenRun', ended: 'KeyHasEndedRun' } as const;
+
+const TAKEN_TEXTS = {
+  open: 'its key has another open run, which must end first',
+  ended: 'its key has an ended run. Give that workflow restart: true, erase the key, or choose another, and then retry',
+} as const;
+
+export function hasChosenKey(start: CloudEvent | undefined): boolean {
+  return start?.workflowowned === CHOSEN_KEY;
+}
+
+/** Its reason is `cancelled`, because nothing has failed, and the child has had no effect. */
+export function keyIsTaken(to: string | null, by: keyof typeof TAKEN): LaterReply {
+  const message = TAKEN_TEXTS[by];
+  const cause = errorOf({ name: TAKEN[by], message });
+  return { to, error: Object.assign(new RequestError('cancelled', message), { cause }) };
+}
+
 export function isOwned(event: CloudEvent | undefined): boolean {
   return event?.workflowowned !== undefined;
 }

@@ -33,6 +33,8 @@ export interface CallOptions<Reply = unknown> extends Pick<StepRetry, 'onExhaust
 export interface ChildOptions<Result = unknown, Added = unknown> {
   /** Reverses a child that has finished, if the run fails or is cancelled, or no longer waits for it. Any other child undoes itself. */
   undo?(result: Result | undefined, call: Added & WithGet<StepCall> & { readonly stepId: string }): unknown;
+  /** Lets others send events to the child. Another open run with this key holds the parent until it ends. Default: a new key. */
+  readonly key?: string | undefined;
   /** After this time the child is cancelled. Once it has ended, `run` gets a `StepError`. Default: no limit. */
   readonly timeoutMs?: number | undefined;
   /** The child's pipeline, if several read its topic. */
@@ -130,7 +132,7 @@ export interface ProvidedContext<Options = undefined, Data = unknown> extends Li
 /** A `FullContext` with `child`, whose steps and undos can read live configuration with `get`. */
 export interface LiveContext<Options = undefined, Added = unknown> extends FullContext<Options> {
   /**
-   * Runs a workflow or a job under a new key, and resolves with its result. If that fails, it throws a `StepError`. This run owns
+   * Runs a workflow or a job, and resolves with its result. If that fails, it throws a `StepError`. This run owns
    * the child: it cancels one that it no longer waits for, and never ends before it.
    */
   child<Data, Result>(

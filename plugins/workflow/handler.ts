@@ -294,6 +294,7 @@ function wayOutOf({ head: { stuck, undoing, version }, held: [step], phase }: Ru
   if (phase === 'returning')
     return stuck ? 'you retry it' : 'you retry it or its child, or cancel its child with undo: false';
   const cause = stuck ? undefined : step;
+  if (cause?.isKeyTaken) return cause.thenEveryMs ? "its child's key is free" : 'you retry or cancel it';
   if (cause?.thenEveryMs) return `its ${cause.kind ?? 'step'} succeeds`;
   return cause?.kind === 'child' ? 'you retry it or its child, or cancel it' : 'you retry or cancel it';
 }

@@ -5,6 +5,7 @@ import { type Conditions, commandOfEvent, dueAtMsOf, type RunOutcome, storedAtMs
 import { runIdOf } from '../runs/ids.ts';
 import { findStart, isComplete, type KeyStarts } from '../runs/known-starts.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
+import { isOwned, isSameChild } from '../runs/owner.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
@@ -89,6 +90,7 @@ function preview(
   const isStart = event.type === workflow.startOn;
   if (run === undefined || isShownRefusal(run)) return isStart ? newRun(workflow, key, delivery) : run;
   if (isStart) return replacesRun(workflow, key, run, event) ? newRun(workflow, key, delivery) : run;
+  if (isOwned(event) && !isSameChild(event, run.event)) return run;
   const command = commandOfEvent(delivery, workflow.cancelOn);
   if (command?.type !== 'cancel' || maySpare(command.conditions, run, key)) return run;
   return cancelled(run, command.why);

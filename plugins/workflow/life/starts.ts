@@ -17,12 +17,13 @@ import { causeOfRun, dataDigestOf, reusedIdWarning, runIdOf } from '../../runs/i
 import {
   DROP_REASONS,
   findOriginal,
+  findStart,
   type KnownStart,
   type KnownStarts,
   NEVER_HANDLED_MS,
   withStart,
 } from '../../runs/known-starts.ts';
-import { isOwned, isSameChild } from '../../runs/owner.ts';
+import { hasChosenKey, isOwned, isSameChild, keyIsTaken } from '../../runs/owner.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import { check, copyOf, sizeOf, writeOutput } from '../../runs/values.ts';
 import { parentIdOf } from '../steps/ids.ts';
@@ -59,10 +60,24 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   const starts = { starts: run.extras.starts, event: run.start?.event, number: head.number };
   const original = findOriginal(starts, event, run.nowMs - workflow.keepMs);
   if (original !== undefined && answerRepeat(turn, original, event, caller)) return;
+  if (isKeyTaken(turn, event)) {
+    // A parent asks again and again, which must not push out the key's other ids.
+    if (findStart(starts, event) === undefined)
+      rememberDrop(run, event, caller, { run: head.number ?? 0, dropped: 'taken' });
+    if (hasChosenKey(event)) turn.replies.push(keyIsTaken(caller, hasEnded(head) ? 'ended' : 'open'));
+    else refuse(turn, event, caller, DROP_REASONS.taken);
+    return;
+  }
   if (workflow.restart) return await restart(turn, event, call, caller);
   // A request gets its outcome as its reply.
   if (caller === null) rememberJoin(run, event, caller);
   join(turn, event, caller);
+}
+
+/** A child neither joins another run, nor lets others join it. */
+function isKeyTaken({ run, workflow }: Turn, event: CloudEvent): boolean {
+  if (hasEnded(run.head)) return hasChosenKey(event) && !workflow.restart;
+  return hasChosenKey(event) || hasChosenKey(run.start?.event);
 }
 
 /** @returns false if the start has to be handled as a new one */
@@ -101,7 +116,7 @@ async function restart(turn: Turn, event: CloudEvent, call: Handling, caller: st
   remember(run, event, { run: start.number });
   if (action !== 'replace') return setNext(turn, start, caller);
   replace(turn, start);
-  addCaller(turn, caller);
+  addCaller(turn, caller, event);
 }
 
 /** @returns whether an ended run has made way for its key's next start */
@@ -240,8 +255,11 @@ function withCaller({ run, replies }: Turn, before: readonly string[], caller: s
 function rememberJoin(run: Run, event: CloudEvent, caller: string | null, next?: NewStart): void {
   const { number = 0 } = next ?? run.head;
   if (hasSameData(next ?? run, event)) return remember(run, event, { run: number });
-  const atMs = caller === null ? run.nowMs : NEVER_HANDLED_MS;
-  remember(run, event, { run: number, atMs, dropped: 'otherData' });
+  rememberDrop(run, event, caller, { run: number, dropped: 'otherData' });
+}
+
+function rememberDrop(run: Run, event: CloudEvent, caller: string | null, fate: KnownStart): void {
+  remember(run, event, { ...fate, atMs: caller === null ? run.nowMs : NEVER_HANDLED_MS });
 }
 
 function remember(run: Run, event: CloudEvent, fate: KnownStart): void {

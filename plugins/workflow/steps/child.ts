@@ -19,22 +19,24 @@ import type { RunPlugin } from '../../runs/definition.ts';
 import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, UsageError } from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
 import { faultInOptions } from '../../runs/options.ts';
-import { INTERRUPTED_JOB, NOTICES } from '../../runs/owner.ts';
+import { CHOSEN_KEY, INTERRUPTED_JOB, NOTICES, TAKEN } from '../../runs/owner.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import type { ChildOptions } from '../context.ts';
 import type { Replay } from '../replay/replay.ts';
 import type { ChildAddress, ChildStop, StoredStep, TaskData } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
-import { addressOfChild, causeIn } from './ids.ts';
+import { addressOfChild, causeIn, childIdOf } from './ids.ts';
 import { Call, type CallError, endCall } from './send.ts';
 import type { Step } from './step.ts';
 
-const OPTIONS = ['undo', 'timeoutMs', 'pipeline', 'topic'];
+const OPTIONS = ['undo', 'timeoutMs', 'pipeline', 'topic', 'key'];
 /** How much of its parent's key and of its name a child's key has. */
 const KEY_MAX = { parent: 200, name: 40 } as const;
 /** After this time without a response to its cancel, a child holds its parent. */
 const RESPONSE_WAIT_MS = 30_000;
+/** How long a parent waits before it asks for a taken key again. The wait doubles. */
+const KEY_WAIT_MS = { first: 1000, max: 60_000 } as const;
 const TIMED_OUT = 'it did not end within its timeoutMs, and was cancelled';
 const NO_RESPONSE =
   'it has not responded to its cancel. Its pipeline is paused, missing or behind, and both continue once that runs';
@@ -46,7 +48,7 @@ export function child(
   data: unknown,
   options: ChildOptions = {},
 ): Promise<never> {
-  const fault = faultIn(replay, definition) ?? faultInOptions(options, OPTIONS);
+  const fault = faultIn(replay, definition) ?? faultInOptions(options, OPTIONS) ?? faultInKey(options);
   if (fault !== null) return replay.refuse(new UsageError(`${labelOf({ kind: 'child', name })} ${fault}`));
   const request = new Child(replay, name, definition, data, options);
   return replay.add(request, request.fault);
@@ -57,9 +59,17 @@ function faultIn({ run }: Replay, definition: RunPlugin): string | null {
   return run.rules.holdsErrors ? null : 'needs a run with a version: give its workflow version: 1';
 }
 
+function faultInKey({ key }: ChildOptions): string | null {
+  return key === undefined || (typeof key === 'string' && key !== '')
+    ? null
+    : 'needs a string that is not empty for key';
+}
+
 class Child extends Call {
+  readonly #chosenKey: string | undefined;
+
   constructor(replay: Replay, name: string, definition: RunPlugin, data: unknown, options: ChildOptions) {
-    const { topic = definition.readsTopic ?? definition.name, ...others } = options;
+    const { topic = definition.readsTopic ?? definition.name, key, ...others } = options;
     const input = definition.runs?.input;
     const event = { type: definition.startOn ?? 'start', ...(data !== undefined && { data }) };
     // A child that has used up its attempts is still open, so `run` must not continue without it.
@@ -71,10 +81,17 @@ class Child extends Call {
       { ...others, onExhausted: 'hold' },
       'child',
     );
+    this.#chosenKey = key;
   }
 
   override start(run: Run, record: StoredStep): void {
-    this.event = { ...this.event, partitionkey: record.child?.key ?? this.#newKey(run), workflowowned: 'true' };
+    // A child that may have begun keeps its key, whatever a deploy has changed.
+    const sentKey = record.isKeyTaken ? undefined : record.child?.key;
+    // A topic would store half of a surrogate pair differently.
+    const partitionkey = sentKey ?? Buffer.from(this.#chosenKey ?? this.#newKey(run)).toString();
+    if (this.#chosenKey !== undefined && sentKey === undefined) record.hasChosenKey = true;
+    delete record.isKeyTaken;
+    this.event = { ...this.event, partitionkey, workflowowned: record.hasChosenKey ? CHOSEN_KEY : 'true' };
     run.release(record);
     super.start(run, record);
   }
@@ -85,8 +102,7 @@ class Child extends Call {
     const parent = key.slice(0, Math.max(KEY_MAX.parent, key.indexOf('/') + 1));
     const name = this.name.slice(0, KEY_MAX.name).replaceAll('/', '-');
     const unique = digestOf(head.id, head.cause, head.startedAtMs, this.id).slice(0, 16);
-    // A cut may have split a surrogate pair, which a topic would store differently.
-    return Buffer.from(`${parent}~${name}~${unique}`).toString();
+    return `${parent}~${name}~${unique}`;
   }
 }
 
@@ -101,8 +117,23 @@ export function hearChild(run: Run, record: StoredStep, outcome: TaskOutcome, th
   run.release(record);
   if (error !== undefined && endsOnlyRequest(error)) return onTimeout(record, error);
   if (record.stop !== undefined) return onStopped(run, record, record.stop, outcome);
+  const { name, message } = propertiesOf(error?.cause);
+  if (error?.code === 'cancelled' && (name === TAKEN.open || name === TAKEN.ended))
+    return awaitKey(run, record, { error: messageOf(message), isOpen: name === TAKEN.open });
   if (error?.code === 'cancelled' && !mayHaveFinished(error)) record.hasNoEffect = true;
   endCall(run, record, outcome);
+}
+
+/** The parent asks again, because the other run may go in ways that tell nobody, such as an erase. */
+function awaitKey(
+  run: Run,
+  record: StoredStep,
+  { error, isOpen }: { readonly error: string; readonly isOpen: boolean },
+): void {
+  const { repeat = 0 } = record;
+  const thenEveryMs = isOpen ? Math.min(KEY_WAIT_MS.first * 2 ** repeat, KEY_WAIT_MS.max) : undefined;
+  delete record.task;
+  run.hold(record, { error, thenEveryMs, isKeyTaken: true, repeat: repeat + 1 });
 }
 
 /** A timeout, or an abort by hand, ends only the request. The child still needs its cancel. */
@@ -157,6 +188,7 @@ interface Stopping {
  * @param undoer  runs the child's undo while the parent continues. An ending parent undoes it with its other steps, or not at all
  */
 export function stopChild(run: Run, record: StoredStep, { isDue, warn }: Stopping, undoer?: Step): void {
+  if (record.isKeyTaken) return close(run, run.save(record, { hasNoEffect: true }));
   record.stop ??= { sent: 0 };
   const { stop } = record;
   if (stop.hasFinished) return undoFinished(run, record, undoer);
@@ -181,14 +213,15 @@ export function leaveChild(run: Run, record: StoredStep, warn: Warn): void {
 export function cancelOfOrphan(data: unknown, run?: Run): EmittedEvent | undefined {
   const { step = '', child }: Partial<TaskData> = propertiesOf(data);
   const record = run?.steps.get(step);
-  if (child === undefined || (record?.status === 'pending' && record.child?.key === child.key)) return undefined;
+  const owned = run !== undefined && record?.status === 'pending' && childIdOf(addressOfChild(run.head, record));
+  if (child === undefined || owned === childIdOf(child)) return undefined;
   return { topic: child.topic, event: cancelOf(child, { undo: false }) };
 }
 
 /** With `withdraws`, a later redrive of the child's start does nothing. */
-function cancelOf({ key, callId }: ChildAddress, data: { readonly undo: boolean }): EventInit {
-  const attributes = { workflowowned: 'true', workflowstep: callId, withdraws: digestOf(key) };
-  return { type: COMMANDS.cancel, partitionkey: key, data, ...attributes };
+function cancelOf(child: ChildAddress, data: { readonly undo: boolean }): EventInit {
+  const attributes = { workflowowned: 'true', workflowstep: child.callId, withdraws: digestOf(childIdOf(child)) };
+  return { type: COMMANDS.cancel, partitionkey: child.key, data, ...attributes };
 }
 
 /** The cancel replaces the record's task. It passes a retry on, too. */
@@ -204,7 +237,7 @@ function sendCancel(run: Run, record: StoredStep, stop: ChildStop): void {
   if (hasLetter) return run.redriveTask(record, false);
   const cancel = { ...cancelOf(child, { undo: !head.skipsUndo }), workflowcall };
   const event = start === undefined ? cancel : withTraceOf(start.event, cancel);
-  const idFrom = causeIn(head, digestOf(child.key, stop.sent));
+  const idFrom = causeIn(head, digestOf(childIdOf(child), stop.sent));
   const request = { topic: child.topic, event, idFrom, pipeline: record.child?.pipeline, staysOpen: true };
   run.startTask(record, { request }, child);
 }

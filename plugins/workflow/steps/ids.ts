@@ -22,7 +22,12 @@ export function callIdOf({ id }: RunHead, record: StoredStep): string {
 
 export function addressOfChild(head: RunHead, record: StoredStep): ChildAddress {
   const { topic = '', key = '' } = record.child ?? {};
-  return { topic, key, callId: callIdOf(head, record) };
+  const callId = callIdOf(head, record);
+  return { topic, key, callId, ...(record.hasChosenKey && { id: causeIn(head, callId) }) };
+}
+
+export function childIdOf({ key, id = key }: ChildAddress): string {
+  return id;
 }
 
 /** The attribute `workflowparent` of a run's calls. */

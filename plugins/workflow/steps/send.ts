@@ -26,7 +26,7 @@ import type { CallOptions } from '../context.ts';
 import { type Replay, Request } from '../replay/replay.ts';
 import type { StoredStep } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
-import { addressOfChild, callIdOf, causeIn, parentIdOf, roundSuffixOf } from './ids.ts';
+import { addressOfChild, callIdOf, causeIn, childIdOf, parentIdOf, roundSuffixOf } from './ids.ts';
 import { Step } from './step.ts';
 import { stepErrorOf } from './step-error.ts';
 
@@ -172,7 +172,7 @@ export class Call extends Send {
     if (onExhausted === 'throw') record.throwsIfExhausted = true;
     record.child = { topic: this.topicName, key: partitionkey?.toString(), pipeline };
     const child = record.kind === 'child' ? addressOfChild(run.head, record) : undefined;
-    if (child !== undefined) Object.assign(event, { withdrawid: digestOf(child.key) });
+    if (child !== undefined) Object.assign(event, { withdrawid: digestOf(childIdOf(child)) });
     const request = {
       ...this.addressed(event, round),
       pipeline,

@@ -100,8 +100,8 @@ function storeSteps(run: Run, { steps, stepsLeftOut = 0 }: WorkflowRun, { hasRaw
 }
 
 function replaceStep(run: Run, stored: StoredStep, given: StepRecord, order: number): void {
-  const { number, round, hasRawId, output } = stored;
-  const step = { ...given, number, order, round, hasRawId };
+  const { number, round, hasRawId, hasChosenKey, output } = stored;
+  const step = { ...given, number, order, round, hasRawId, hasChosenKey };
   run.abortTask(stored);
   const hasSameOutcome = stored.status === given.status && isDeepStrictEqual(stored.result, given.result);
   if (hasSameOutcome) return saveEdited(run, { ...step, output });

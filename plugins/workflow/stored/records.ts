@@ -41,6 +41,10 @@ export interface StoredStep extends StepRecord, TaskOwner {
   thenEveryMs?: number | undefined;
   /** For a child that the run no longer waits for. */
   stop?: ChildStop;
+  /** For a child: `run` has chosen its key. */
+  hasChosenKey?: true | undefined;
+  /** For a child: its key has another run, so it has not begun. */
+  isKeyTaken?: true | undefined;
   /** For a held child: its start or its cancel is a dead letter. */
   hasLetter?: true | undefined;
   /** It is abandoned, and was never started or has thrown in every attempt. */
@@ -120,6 +124,8 @@ export interface ChildAddress {
   readonly key: string;
   /** The attribute `workflowstep` of its start. */
   readonly callId: string;
+  /** Tells apart the children that have had one chosen key. A generated key is unique by itself. */
+  readonly id?: string | undefined;
 }
 
 /** The name of a step's task. Readers of the run's stream see that name, so an ordinary step's task has just the step's name. */

@@ -373,7 +373,7 @@ export class Run {
 function holdTextOf(step: StoredStep): string {
   const { kind, child, error, thenEveryMs } = step;
   const what = kind === 'child' ? `(key ${JSON.stringify(child?.key)} of ${child?.topic}) is held` : 'failed';
-  return `${labelOf(step)} ${what}: ${error}${intervalText(thenEveryMs)}`;
+  return `${labelOf(step)} ${what}: ${error}${step.isKeyTaken ? '' : intervalText(thenEveryMs)}`;
 }
 
 function intervalText(thenEveryMs: number | undefined): string {

@@ -542,4 +542,70 @@ t('a call says when it finds no run, and calls a failed job no dead letter', asy
   assert.is((await parent()).error, 'call "b" failed: its job has used up its attempts: label ada is down');
 });
 
+const shipments = () => runsOf(topology, shipping);
+const labels = () => runsOf(topology, label);
+const scanned: Code = async ({ waitFor }) => (await waitFor('scanned')).data;
+const shipsParcel: Code = ({ sleep, child }) =>
+  sleep('soon', 5000).then(() => child('ship', shipping, null, { key: 'parcel' }));
+
+t('a child with a key gets the events from before its start', async () => {
+  await open(shipsParcel, scanned);
+  await after(shipments().send('parcel', 'scanned', 'early'), 5000);
+  assert.is((await parent()).result, 'early');
+});
+
+t('an open child with a key refuses other starts, and ends with its parent', async () => {
+  await open(shipsParcel, scanned);
+  await topology.advance(5000);
+  await after(shipments().start(null, { key: 'parcel', id: 'other' }));
+  await assert.rejects(shipments().result('parcel', { id: 'other' }), /shares its run with nobody/);
+  await after(orders().cancel(KEY));
+  assert.is((await shipments().get('parcel'))?.status, 'cancelled');
+});
+
+t("another run of the child's key holds the parent, and never gives it its result", async () => {
+  await open(shipsParcel, scanned);
+  await after(shipments().start(null, { key: 'parcel' }), 10_000);
+  assert.match((await parent()).error ?? '', /"parcel".* another open run/);
+  await after(shipments().send('parcel', 'scanned', 'foreign'), 60_000);
+  assert.match((await parent()).error ?? '', /an ended run.* restart: true/);
+  await restart([
+    order,
+    defineWorkflow({ name: 'shipping', version: 1, restart: true, run: (_, context) => scanned(context) }),
+  ]);
+  await after(orders().retry(KEY));
+  await after(shipments().send('parcel', 'scanned', 'own'));
+  assert.is((await parent()).result, 'own');
+});
+
+t("a parent that is cancelled leaves the other run of its child's key alone", async () => {
+  await open(shipsParcel, scanned);
+  await after(shipments().start(null, { key: 'parcel' }), 10_000);
+  await after(orders().cancel(KEY));
+  assert.equal([(await parent()).status, (await shipments().get('parcel'))?.status], ['cancelled', 'running']);
+});
+
+t('a job with a key waits for the open job of that key, also after a cancelled child has had it', async () => {
+  await open(
+    ({ sleep, child }) => sleep('soon', 5000).then(() => child('label', label, { to: 'ada' }, { key: 'l' })),
+    undefined,
+    ['label ada'],
+  );
+  await topology.advance(5000);
+  await after(labels().start({ to: 'eve' }, { key: 'l', id: 'other' }));
+  await assert.rejects(labels().result('l', { id: 'other' }), /shares its run with nobody/);
+  await after(orders().cancel(KEY));
+  down.clear();
+  await labels().start({ to: 'bob' }, { key: 'l', delayMs: 20_000 });
+  await after(start(), 10_000);
+  assert.is((await parent()).status, 'held');
+  await topology.advance(70_000);
+  assert.equal([(await parent()).result, effects], ['label ada', ['label bob', 'label ada']]);
+});
+
+t('a key that is no string holds the parent', async () => {
+  await open(({ child }) => child('ship', shipping, null, { key: unchecked(17) }));
+  assert.match((await parent()).error ?? '', /needs a string that is not empty for key/);
+});
+
 t.run();
