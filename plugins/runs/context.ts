@@ -5,11 +5,21 @@ import type { ContextLog, TaskContext, ZnodeReader } from '../../core/hooks/inde
 /** A value after a trip through JSON: a `Date` becomes a string. */
 export type Stored<Value> = Value extends { toJSON(): infer Json }
   ? Json
-  : Value extends string | number | boolean
+  : Value extends string | number | boolean | readonly PlainJson[]
     ? Value
     : Value extends object
       ? { [Key in keyof Value]: Stored<Value[Key]> }
       : Value;
+
+/** `Stored` leaves a list of these alone. TypeScript maps an array's items at once, which would never end for a recursive type. */
+type PlainJson =
+  | string
+  | number
+  | boolean
+  | null
+  | undefined
+  | readonly PlainJson[]
+  | { readonly [name: string]: PlainJson };
 
 /** What a step or an undo gets for one attempt. */
 export interface StepCall {
