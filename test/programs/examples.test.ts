@@ -44,6 +44,14 @@ examples('the first three show a handler, a job and a workflow', () => {
   assert.match(workflow.trim(), /^charged for tea\nshipped tea\ncharged for cups\nrefunded cups\n.*not approved$/);
 });
 
+examples('a subscription stays small for ten years, gets each deploy, and hears its last event', () => {
+  const lines = printed[programs.indexOf('15-subscription.js')]?.trim().split('\n');
+  const years = [1, 1, 2, 2, 2, 3, 3, 4, 4, 4].map(
+    (version, at) => `round ${12 * (at + 1)}: version ${version}, 2 stored steps`,
+  );
+  assert.equal(lines, [...years, 'quit in month 121, after 120 invoices']);
+});
+
 /** As they stand in the sources: nothing compiles them for the user either. */
 const TESTING = resolve(import.meta.dirname, '../../../examples/testing');
 
