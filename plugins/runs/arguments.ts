@@ -52,7 +52,7 @@ export interface CancelOptions {
 
 /** The options of `retry`. */
 export interface RetryRunOptions {
-  /** Gives held runs this version first: for those that began under a deploy that forgot to raise it. */
+  /** Repairs a deploy that forgot to raise it. An open run gets it if its steps fit, and in a selection only if they don't fit its own. */
   readonly version?: number | undefined;
 }
 

@@ -20,9 +20,9 @@ export interface Conditions {
   readonly step?: string | undefined;
   /** False: a cancel ends the run without further undos. */
   readonly undo?: boolean | undefined;
-  /** A retry gives a held run this version first. */
+  /** A retry first gives the run this version, if its steps fit. */
   readonly version?: number | undefined;
-  /** The partitions' end offsets when a bulk cancel began. Runs that were started after them are not cancelled. */
+  /** The partitions' end offsets when a selection began. Runs that were started after them are not cancelled. */
   readonly ends?: Readonly<Record<string, number>> | undefined;
 }
 

@@ -244,14 +244,17 @@ export class Runs<Data = unknown, Result = unknown> {
     if (typeof which !== 'string') {
       checkSelection('retry', which, []);
       checkPrefix('retry', which);
-      return await commandAll(this.#queries, COMMANDS.retry, { ...which, version }, ['failed', 'held']);
+      // A run with the wrong version is held only once it continues. Running ones come first, because a retry makes more of them.
+      const usual = version === undefined ? ['failed', 'held'] : ['running', 'held'];
+      return await commandAll(this.#queries, COMMANDS.retry, { ...which, version }, usual);
     }
     if (await this.#queries.request(which, COMMANDS.retry, { version })) return 1;
     const run = await this.get(which);
     const name = this.#queries.nameOf(which);
     if (run === undefined) throw new RangeError(`${name} has no run`);
     if (isShownRefusal(run)) throw new RangeError(`${name} ${REDRIVE_ADVICE}`);
-    throw new RangeError(`${name} is ${run.status}: you can only retry a held run or a failed job`);
+    const other = version === undefined ? '' : ', or give an open run another version that its steps fit';
+    throw new RangeError(`${name} is ${run.status}: you can only retry a held run or a failed job${other}`);
   }
 
   /** In the order of their keys, a page at a time. */

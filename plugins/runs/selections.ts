@@ -83,7 +83,7 @@ async function* byStatus(
   const needsProblem = type === COMMANDS.retry && status === undefined;
   const statuses = status === undefined ? usual : [status];
   for (const one of statuses) {
-    const where = needsProblem ? { status: one, problem: true } : { status: one };
+    const where = needsProblem && one !== 'running' ? { status: one, problem: true } : { status: one };
     for await (const { key } of runtime.states(pipeline, { prefix, where, raw: true }))
       yield [key, { status, keepRunning }];
   }

@@ -37,6 +37,7 @@ import { awaitNewerCode } from './life/newer-runs.ts';
 import { onFailureStep } from './life/on-failure.ts';
 import { tellParent } from './life/parent.ts';
 import { proceed } from './life/proceed.ts';
+import { leftAloneCounter } from './life/renumber.ts';
 import { beginNext } from './life/starts.ts';
 import { watchFailure } from './life/step-failures.ts';
 import { orphanCancels, recordOutcome } from './life/task-outcomes.ts';
@@ -60,7 +61,7 @@ const OUT_OF_DATE =
 const TEST_REPLAY_STEPS_MAX = 200;
 const FORGOTTEN = { state: null, entries: null, labels: null, timers: { continue: null, forget: null } } as const;
 
-type Action = (turn: Turn) => void | Promise<void>;
+type Action = (turn: Turn) => unknown;
 type FailureResult = TypedResult & { handled?: boolean };
 
 export class WorkflowHandler {
@@ -74,8 +75,16 @@ export class WorkflowHandler {
     this.#workflow = workflow;
     this.#context = context;
     this.#warn = warningsOf(context);
+    const countLeftAlone = leftAloneCounter(context);
     this.#cache = new RunCache(
-      (key) => ({ workflow, pipeline: context.pipeline, key, log: context.log, warn: this.#warn.bind(this, key) }),
+      (key) => ({
+        workflow,
+        pipeline: context.pipeline,
+        key,
+        log: context.log,
+        warn: this.#warn.bind(this, key),
+        countLeftAlone: (text) => countLeftAlone(key, text),
+      }),
       context.cache,
     );
     catchRejections();
@@ -176,7 +185,7 @@ export class WorkflowHandler {
     if (task !== undefined) return await this.#commitOnly(call, (turn) => recordOutcome(turn, task));
     if (timer === undefined) return await this.#onFailedEvent(call, error);
     const command = commandOfTimer(timer);
-    if (command?.type === 'cancel') return await this.#commitOnly(call, (turn) => void obey(turn, command));
+    if (command?.type === 'cancel') return await this.#commitOnly(call, (turn) => obey(turn, command));
     const state = stateIn(call);
     const needsLetter = state !== undefined && rulesOf(state).stopsByLetter;
     const result = await this.#commitOnly(call, (turn) => takeFailedTimer(turn, error));

@@ -11,21 +11,21 @@ import type { Run } from '../stored/run.ts';
 import {
   beginCancel,
   cancelEnding,
-  changeVersion,
   countRetry,
   requestRewind,
   skipUndos,
   withdrawRewind,
 } from '../stored/transitions.ts';
+import { renumber } from './renumber.ts';
 import { stopAfter } from './stop.ts';
 import type { Turn } from './turn.ts';
 
 const CANCEL_ACTIONS = { cancel: cancelOpenRun, cancelEnding: cancelEndingRun } as const;
 
 /** @returns whether it has changed anything */
-export function obey(turn: Turn, command: Command): boolean {
+export async function obey(turn: Turn, command: Command): Promise<boolean> {
   if (!meetsConditions(turn.run, command.conditions)) return false;
-  if (command.type === 'retry') return retry(turn, command.conditions);
+  if (command.type === 'retry') return await retry(turn, command.conditions);
   const hadNext = cancelNext(turn, command);
   return cancel(turn, command) || hadNext;
 }
@@ -76,14 +76,17 @@ function abortMarkedSteps(turn: Turn): void {
   }
 }
 
-function retry(turn: Turn, { version }: Conditions): boolean {
+async function retry(turn: Turn, { version, ends }: Conditions): Promise<boolean> {
+  if (version === undefined) return release(turn);
+  if (!takesVersion(turn.run.head, version)) return false;
+  const isRenumbered = await renumber(turn.cached, version, ends === undefined ? 'key' : 'selection');
+  return release(turn) || isRenumbered;
+}
+
+function release(turn: Turn): boolean {
   const { head, row } = turn.run;
   const takesRetry = row.retry !== null || head.held !== undefined;
   if (!takesRetry && head.stuck === undefined) return false;
-  if (version !== undefined) {
-    if (!takesVersion(head, version)) return false;
-    changeVersion(head, version);
-  }
   if (takesRetry) applyRetry(turn, row.retry);
   else continueAfterLetter(turn.cached);
   return true;

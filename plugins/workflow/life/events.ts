@@ -60,17 +60,17 @@ async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Pr
       await recordStart(turn, event, call);
       return true;
     case 'command': {
-      const hasActed = obey(turn, input.command);
+      const hasActed = await obey(turn, input.command);
       turn.replies.push({ to: call.replyLater(), reply: hasActed });
       return true;
     }
     case 'cancelOn': {
-      const hasActed = obey(turn, input.command);
+      const hasActed = await obey(turn, input.command);
       if (!hasActed) reportIgnored(event, warn);
       return true;
     }
     case 'parentCommand':
-      obeyParent(turn, input.command, event, call.replyLater());
+      await obeyParent(turn, input.command, event, call.replyLater());
       return true;
     case 'resultRequest':
       await askForResult(turn, call.replyLater() ?? '', input.run, call.entries);

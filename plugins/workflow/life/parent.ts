@@ -16,11 +16,11 @@ import type { Turn } from './turn.ts';
 const PAUSE_LOOK_MS = 30_000;
 
 /** The parent's cancel gets its reply once the run has ended, as a start does. */
-export function obeyParent(turn: Turn, cancel: Command, event: CloudEvent, caller: string | null): void {
+export async function obeyParent(turn: Turn, cancel: Command, event: CloudEvent, caller: string | null): Promise<void> {
   const { head, start } = turn.run;
   if (!isSameChild(event, start?.event)) return void turn.replies.push(noChild(caller));
-  if (event.workflowcall === 'retry') obey(turn, { type: 'retry', conditions: {} });
-  obey(turn, cancel);
+  if (event.workflowcall === 'retry') await obey(turn, { type: 'retry', conditions: {} });
+  await obey(turn, cancel);
   addCaller(turn, caller, event);
   if (hasEnded(head)) turn.answer();
 }

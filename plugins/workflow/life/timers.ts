@@ -17,7 +17,7 @@ export async function takeTimer(turn: Turn, timer: Timer, command: Command | nul
   const { head, nowMs } = turn.run;
   turn.timer = timer;
   if (command === null) await reviewHold(turn);
-  else obey(turn, command);
+  else await obey(turn, command);
   if (head.status === 'not-started') return expireEarlyEvents(turn);
   if (head.status === 'running') return await proceed(turn);
   // A repair has ended the run.

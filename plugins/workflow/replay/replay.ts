@@ -45,6 +45,8 @@ export interface RunServices {
   readonly key: string;
   readonly log: PluginLog;
   readonly warn: Warn;
+  /** See renumber.ts. */
+  readonly countLeftAlone: (text: string) => void;
 }
 
 /** A call of `step`, `sleep`, `waitFor`, `emit` or `call`. Each kind extends it in its own file. */

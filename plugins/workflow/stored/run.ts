@@ -98,6 +98,14 @@ export class Run {
     }
   }
 
+  /** Its head, start and steps. The copy shares their values, which a replay only reads. */
+  copyForReplay(): Run {
+    const steps = Array.from(this.steps.values(), (step) => ({ name: entryName('step', step), value: { ...step } }));
+    const copy = new Run({ ...this.head }, steps);
+    copy.start = this.start && { ...this.start };
+    return copy;
+  }
+
   get rules(): Rules {
     return rulesOf(this.head);
   }

@@ -493,6 +493,47 @@ t('a retry with a version frees a run of a deploy that forgot to raise it', asyn
   assert.equal([effects, (await parent()).status], [['reserve'], 'done']);
 });
 
+t('a retry with a version renumbers only the runs that need it, and ends no sleep', async () => {
+  const flow =
+    (checks: (version: number) => boolean): Code =>
+    async (context) => {
+      if (context.key === 'early') await context.waitFor('go');
+      if (checks(context.version)) await undoable(context, 'check');
+      await undoable(context, `charge ${context.key}`);
+      await context.sleep('renewal', HOUR);
+    };
+  const all = async () =>
+    (await Promise.all([KEY, 'older', 'early', 'newer'].map((key) => orders().get(key)))).map(
+      (run) => `${run?.version} ${run?.phase}`,
+    );
+  await open(
+    flow(() => false),
+    undefined,
+    [`charge ${KEY}`],
+  );
+  for (const key of ['older', 'early']) await after(orders().start(null, { key }));
+  code = flow(() => true);
+  await after(orders().start(null, { key: 'newer' }));
+  code = flow((version) => version >= 2);
+  down.clear();
+  await restart([orderOf(2)]);
+  assert.is(await orders().retry({}, { version: 2 }), 2);
+  await topology.advance(2000);
+  assert.equal(await all(), ['1 suspended', '1 suspended', '1 suspended', '2 suspended']);
+  assert.match(log(), /3 of the runs, .* left their version alone/);
+  await assert.rejects(orders().retry('older', { version: 2 }), /another version that its steps fit/);
+  await after(orders().retry('early', { version: 2 }), HOUR);
+  assert.equal(await all(), ['1 done', '1 done', '2 suspended', '2 done']);
+});
+
+t("a retry that frees a parent's child logs no failure", async () => {
+  await open(charged, (context) => undoable(context, 'pack'), ['pack']);
+  down.clear();
+  await after(orders().retry(KEY));
+  assert.is((await parent()).status, 'done');
+  assert.not.match(log(), /dead letter to redrive/);
+});
+
 for (const concurrency of [1, 2])
   t(
     `held items of a map with concurrency ${concurrency} ${concurrency > 1 ? 'give up' : 'keep'} their slots`,
