@@ -48,10 +48,9 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
     await stored;
     saved = copy;
   };
-  const call = { ...contextOf(task, `${runId}:step:1:run`, job.run?.attempts), checkpoint, resumed };
+  const call = Object.assign(contextOf(task, `${runId}:step:1:run`, job.run?.attempts), { checkpoint, resumed, key });
   try {
-    const run = () => definition.run(event, { ...call, key });
-    const value = await scopes.run({ warn, inside: 'the job' }, async () => await run());
+    const value = await scopes.run({ warn, inside: 'the job' }, async () => await definition.run(event, call));
     return { runId, value: asTaskResult(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
   } catch (error) {
     const { usesAttempt, retryAfterMs } = propertiesOf(error);
@@ -96,12 +95,14 @@ function plainCopyOf(value: unknown): unknown {
 /** Its start, with the output of the `input` schema as its data. */
 async function eventOf({ definition, job, task, warn, deployedMs }: Attempt): Promise<CloudEvent> {
   const { event } = job.start;
-  const data = await readValue(job.start.data, task.entries);
+  const stored = job.start.data;
+  const data = stored.entry === undefined ? stored : await readValue(stored, task.entries);
   const { value, output } = data;
   const isOld = Date.parse(event.time ?? '') < deployedMs;
   if (output === 'unstorable') return { ...event, data: await checkAgain(definition.input, data, warn) };
   if (isOld) void checkAgain(definition.input, data, warn);
-  return { ...event, data: output === undefined ? value : readOutput(value, output) };
+  // The attempt has its own copy of the job.
+  return Object.assign(event, { data: output === undefined ? value : readOutput(value, output) });
 }
 
 /** A deploy may have changed `input` since it accepted the job. The job runs anyway, because its code may cope. Never rejects. */

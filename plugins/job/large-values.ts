@@ -60,7 +60,9 @@ function fits(given: Value | undefined, stored: Value | undefined): boolean {
 
 /** Estimates the memory of a call. Parsed JSON takes about three times its text, and an attempt has a copy of each value. */
 export function heapBytesOf(record: StoredRecord): number {
-  return 6 * valuesIn(record).reduce((sum, { chars = 0 }) => sum + chars, 0) + SMALL_BYTES;
+  let chars = 0;
+  for (const value of valuesIn(record)) chars += value.chars ?? 0;
+  return 6 * chars + SMALL_BYTES;
 }
 
 function valuesIn(record: StoredRecord | undefined): Value[] {

@@ -37,6 +37,8 @@ export class PendingTimer extends PendingEvent {
   nextPartition: number;
   /** While it is in its key's queue: each of the key's timers that was due by this time has a firing there. */
   coveredMs = Number.NEGATIVE_INFINITY;
+  /** For an outcome: identifies its task. */
+  taskName = '';
 
   constructor({ partition, key }: KeyAddress, kind = WORK_KINDS.timer) {
     super(partition, null, kind);
@@ -197,7 +199,8 @@ export class Timers {
   addOutcome(delivery: Delivery): PendingTimer {
     const outcome = new PendingTimer({ partition: delivery.partition, key: delivery.key ?? '' }, WORK_KINDS.outcome);
     outcome.delivery = delivery;
-    this.#outcomes.set(taskNameOf(delivery), outcome);
+    outcome.taskName = taskNameOf(delivery);
+    this.#outcomes.set(outcome.taskName, outcome);
     return outcome;
   }
 
@@ -213,8 +216,8 @@ export class Timers {
 
   /** It no longer stands for its task, so another can. */
   forgetOutcome(outcome: PendingEvent): void {
-    const name = taskNameOf(outcome.delivery);
-    if (this.#outcomes.get(name) === outcome) this.#outcomes.delete(name);
+    if (outcome instanceof PendingTimer && this.#outcomes.get(outcome.taskName) === outcome)
+      this.#outcomes.delete(outcome.taskName);
   }
 
   /** Drops those that match, except the ones in the queues of their keys, which the scheduler drops. */

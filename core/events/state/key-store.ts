@@ -180,7 +180,8 @@ export class KeyStore {
 
   #withReplaced(record: Extract<StoreRecord, { type: 'key' }>, into: StoreRecord[]): void {
     const { key, partition } = record;
-    const [home, older] = [this.#home(key), this.#olderOf(key)];
+    const home = this.#home(key);
+    const older = this.#olderOf(key);
     for (const one of older) {
       const text = keyRecordText({ state: parseKeyRecord(one.text).state, timers: [], dead: [] });
       into.push({ type: 'key', ...one, text: null });
@@ -371,7 +372,8 @@ export class KeyStore {
     }
     const next = text === null ? (this.#olderOf(key).at(-1) ?? null) : { key, partition, text };
     if (next !== null && text === null) this.#setOlder(next, null);
-    const [before, after] = [dueMsOf(home?.text ?? null), dueMsOf(next?.text ?? null)];
+    const before = dueMsOf(home?.text ?? null);
+    const after = dueMsOf(next?.text ?? null);
     if (home !== null && before !== null && (before !== after || home.partition !== next?.partition))
       this.#store.set(dueKey('timer', home.partition, before, key), null);
     this.#listTimer(next);
@@ -390,7 +392,8 @@ export class KeyStore {
   }
 
   #relabel(key: string, home: StoredKey | null, next: StoredKey | null): void {
-    const [before, after] = [labelsTextOf(home?.text ?? null), labelsTextOf(next?.text ?? null)];
+    const before = labelsTextOf(home?.text ?? null);
+    const after = labelsTextOf(next?.text ?? null);
     this.labels.update(key, before, after);
     if (home !== null && before !== '') this.#countLabels(home, before, -1);
     if (next !== null && after !== '') this.#countLabels(next, after, 1);

@@ -32,6 +32,7 @@ export const PUBLISH_EVENTS_MAX = 4096;
  * batch.
  */
 const SHARE_BYTES = 4 << 20;
+const NONE_REFUSED: ReadonlyMap<Share, Error> = new Map();
 
 export interface TopicLogOptions {
   readonly name: string;
@@ -272,14 +273,14 @@ export class TopicLog implements Propagator {
   /** One promise for all: with many partitions, a share has only an event or two. @returns those that were refused, once all are answered */
   #publishShares(shares: readonly Share[]): Promise<ReadonlyMap<Share, Error>> {
     return new Promise((done) => {
-      const refused = new Map<Share, Error>();
+      let refused: Map<Share, Error> | undefined;
       let left = shares.length;
-      if (left === 0) done(refused);
+      if (left === 0) done(NONE_REFUSED);
       const end = (share: Share, failure: Error | null): void => {
         this.#conclude(share, failure);
-        if (failure !== null) refused.set(share, failure);
+        if (failure !== null) refused = (refused ?? new Map()).set(share, failure);
         left -= 1;
-        if (left === 0) done(refused);
+        if (left === 0) done(refused ?? NONE_REFUSED);
       };
       for (const share of shares) share.partition.enqueue(new ShareItem(share, end));
     });

@@ -170,10 +170,10 @@ export class Topic {
 
   async #publishSlice(slice: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const stored = this.#schema === null ? slice : await this.#encode(slice);
-    const dropped = new Set<CloudEvent | undefined>();
+    let dropped: Set<CloudEvent | undefined> | undefined;
     try {
       await this.propagator.publish(stored, signal, (duplicates) => {
-        for (const event of duplicates) dropped.add(event);
+        if (duplicates.length > 0) dropped = new Set([...(dropped ?? []), ...duplicates]);
         this.#countDuplicates(duplicates);
       });
     } catch (error) {
@@ -186,7 +186,7 @@ export class Topic {
         ? error
         : Object.assign(propertiesOf(error), { refused: slice.filter((_, at) => isRefused[at]) });
     }
-    this.#show(dropped.size === 0 ? slice : slice.filter((_, at) => !dropped.has(stored[at])));
+    this.#show(dropped === undefined ? slice : slice.filter((_, at) => !dropped?.has(stored[at])));
   }
 
   /**

@@ -120,7 +120,8 @@ export class EagerStarts implements CommitPart {
   #eagerTaskOf(commit: Commit): StoredTask | null {
     const { intake, records, seams } = this.#options;
     const { tasks = [], znodes, events: emitted, entries } = commit.result;
-    const [change, event] = [tasks[0], commit.events[0]];
+    const change = tasks[0];
+    const event = commit.events[0];
     if (tasks.length !== 1 || !change?.isEager || change.task === null || commit.type !== 'handled') return null;
     if (znodes?.length || emitted?.length || entries !== undefined) return null;
     // Only a published event qualifies: after a crash it is delivered again, marked as one whose task may have run.
@@ -177,7 +178,10 @@ export class EagerStarts implements CommitPart {
     if (commit.result.replies?.some((reply) => !reply.isLater)) return true;
     if (intake.store.isObserved(task.key)) return true;
     const timerMs = dueMsOf(recordOf(commit) ?? null);
-    return timerMs !== null && timerMs < seams.clock.now() + HOLD_MS.long;
+    if (timerMs === null) return false;
+    // Timers are set in wall time.
+    const wallMs = seams.clock.now();
+    return timerMs < wallMs + HOLD_MS.long;
   }
 
   /** Call it after the tasks that can begin have begun. */
@@ -216,7 +220,8 @@ export class EagerStarts implements CommitPart {
     const { intake, seams } = this.#options;
     const { timers } = intake.scheduler;
     if (timers.overdueTimersIn(home) === 0) return false;
-    return (timers.overdue?.dueMs ?? Infinity) < seams.clock.now() - HOLD_MS.long;
+    const wallMs = seams.clock.now();
+    return (timers.overdue?.dueMs ?? Infinity) < wallMs - HOLD_MS.long;
   }
 
   /** Lets the key's held result go to the store, if it has one. */

@@ -280,7 +280,8 @@ export class TaskAttempts {
   #run(attempt: Attempt): void {
     const { records, sent, pipeline } = this.#options;
     const { callId, task, isEager } = attempt;
-    const [record, resumed] = [this.#recordOf(task, isEager), records.valueOf(task)];
+    const record = this.#recordOf(task, isEager);
+    const resumed = records.valueOf(task);
     const hasWritten = !isEager && records.streams.hasWritten(task);
     attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, hasWritten }, () =>
       taskEvent(task, pipeline),

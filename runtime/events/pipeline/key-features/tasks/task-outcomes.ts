@@ -46,6 +46,8 @@ interface Held extends EndedTask<StoredTask> {
   pending: PendingEvent | null;
   /** The elapsed time at which the outcome gets a commit of its own. */
   commitAtMs: number;
+  /** Whether the committer has it only as part of the result of `onTask`. */
+  isTaken: boolean;
 }
 
 interface TaskOutcomesOptions {
@@ -90,10 +92,7 @@ export class TaskOutcomes implements CommitPart {
 
   /** Whether too many outcomes wait for `onTask`. No task starts meanwhile. That ends with their hold, when each gets its own commit. */
   get isBehind(): boolean {
-    if (this.#unsent.size < BEHIND_MAX) return false;
-    let count = 0;
-    for (const { pending } of this.#unsent) if (pending?.status !== 'committing' && ++count === BEHIND_MAX) return true;
-    return false;
+    return this.#unsent.size >= BEHIND_MAX;
   }
 
   has(ref: string): boolean {
@@ -114,7 +113,7 @@ export class TaskOutcomes implements CommitPart {
     const pending = ready.started === undefined ? this.offer(task) : null;
     // A stored task may have taken hours, so a crash should not lose its outcome.
     const holdMs = isStartHeld(task) ? HOLD_MS.long : HOLD_MS.short;
-    const held = { task, end, pending, commitAtMs: pending === null ? 0 : clock.elapsedMs() + holdMs };
+    const held = { task, end, pending, isTaken: false, commitAtMs: pending === null ? 0 : clock.elapsedMs() + holdMs };
     this.#held.set(task.ref, held);
     this.#unsent.add(held);
     this.#memory.bytes += charsOf(held);
@@ -123,7 +122,8 @@ export class TaskOutcomes implements CommitPart {
   /** Gives the scheduler an outcome. @returns null if it has it already */
   offer(task: StoredTask): PendingEvent | null {
     const { intake, pipeline, clock, isStartHeld, shortcut } = this.#options;
-    const [partition, event] = [intake.partitionOf(task.home) ?? task.home, taskEvent(task, pipeline)];
+    const partition = intake.partitionOf(task.home) ?? task.home;
+    const event = taskEvent(task, pipeline);
     const delivery = { topic: intake.topic.name, partition, offset: -1, key: task.key, event };
     if (isStartHeld(task)) return intake.scheduler.joinOutcome(delivery, instantOf(clock));
     const outcome = intake.scheduler.timers.armOutcome(delivery, Math.min(task.dueMs, Math.floor(clock.now())));
@@ -189,7 +189,10 @@ export class TaskOutcomes implements CommitPart {
 
   onAdded(commit: Commit): void {
     const taken = takenBy(commit);
-    if (taken !== null) this.#taking.set(taken.ref, commit);
+    if (taken === null) return;
+    this.#taking.set(taken.ref, commit);
+    const held = this.#held.get(taken.ref);
+    if (held?.task.id === taken.id) held.isTaken ||= this.#unsent.delete(held);
   }
 
   onCommitted(commit: Commit): void {
@@ -199,7 +202,11 @@ export class TaskOutcomes implements CommitPart {
   }
 
   onUndone(commit: Commit): void {
-    this.#endTaking(commit);
+    const taken = this.#endTaking(commit);
+    const held = taken && this.#held.get(taken.ref);
+    if (!held?.isTaken) return;
+    held.isTaken = false;
+    this.#unsent.add(held);
   }
 
   #endTaking(commit: Commit): ReturnType<typeof takenBy> {

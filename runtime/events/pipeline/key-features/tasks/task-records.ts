@@ -132,7 +132,7 @@ export class TaskRecords implements CommitPart {
 
   /** Whether the key has no committed task of this one's name. @param task  from `firstTask` */
   isFirst({ ref }: StoredTask): boolean {
-    return this.#lastRefIn(rangeOfRef(ref)) === undefined;
+    return !this.hasStored || this.#lastRefIn(rangeOfRef(ref)) === undefined;
   }
 
   #lastRefIn({ from, before }: ReturnType<typeof refRange>): string | undefined {
