@@ -452,7 +452,11 @@ export class Pipelines {
 
   /** @internal An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
   seekAlone(seek: () => Promise<void>): Promise<void> {
-    return this.#running.lock.run('a seek', seek);
+    return this.#running.lock.run('a seek', async () => {
+      // A seek discards what is not committed, and may skip the event of a job that has begun.
+      await Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.intake.store.reveal(null)));
+      await seek();
+    });
   }
 
   /** @internal */

@@ -156,6 +156,13 @@ t('a flood of short tasks makes a timer no more than a second late', async () =>
   assert.equal(await rig.pipelines.keysOf('p').timers({ key: 'timed', limit: 1 }), []);
 });
 
+t('a running eager task is stored before a seek can skip its event', async () => {
+  const { rig, clock, stateOf } = await withEagerTasks(lasting(900));
+  await rig.publish(['a']);
+  await clock.advance(25);
+  await rig.pipelines.seekAlone(async () => assert.is(await stateOf('a'), 'started a'));
+});
+
 const STORED_AT_ONCE: Record<string, Run> = {
   checkpoints: async ({ checkpoint, clock }) => await checkpoint(1).then(() => clock.wait(10, NEVER)),
   writes: async ({ write, clock }) => await Promise.resolve(write('chunk')).then(() => clock.wait(10, NEVER)),
