@@ -1,4 +1,4 @@
-/** The part of the plugin `opentelemetry` that runs on a handler's thread: it makes the event's span the active one. */
+/** The part of the plugin `opentelemetry` that runs on a handler's thread: it makes the span of an event or an attempt the active one. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isMainThread } from 'node:worker_threads';
@@ -16,13 +16,17 @@ export default async function create(): Promise<EnterContext> {
   // The SDK of the main thread is not on pool threads, and without a manager no context is ever active.
   if (!isMainThread && context.with(probe, () => context.active()) !== probe)
     context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
-  const contextOf = (carried: CarriedSpan | undefined): Api.Context => {
-    if (carried === undefined) return ROOT_CONTEXT;
-    if ('span' in carried) return trace.setSpan(ROOT_CONTEXT, carried.span);
+  const contextOf = (carried: CarriedSpan | undefined, base: Api.Context): Api.Context => {
+    if (carried === undefined) return base;
+    if ('span' in carried) return trace.setSpan(base, carried.span);
     const { state, ...ids } = carried;
-    return trace.setSpanContext(ROOT_CONTEXT, state ? { ...ids, traceState: createTraceState(state) } : ids);
+    return trace.setSpanContext(base, state ? { ...ids, traceState: createTraceState(state) } : ids);
   };
-  return (carried, call) => context.with(contextOf(carried as CarriedSpan | undefined), call);
+  return (value, call) => {
+    const { carried, isStep } = (value ?? {}) as { carried?: CarriedSpan | undefined; isStep?: boolean };
+    // A step keeps what `run` has set around it, such as baggage. Other calls must not inherit from the call before them.
+    return context.with(contextOf(carried, isStep ? context.active() : ROOT_CONTEXT), call);
+  };
 }
 
 export function contextManager(root: Api.Context): Api.ContextManager {

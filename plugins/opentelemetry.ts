@@ -1,39 +1,61 @@
 /**
- * Traces and metrics of events, through the `@opentelemetry/api` that your program or `--import` has set up.
+ * Traces and metrics of events, jobs, steps and consumers, through the `@opentelemetry/api` that your program or `--import` has set up.
  *
  *     { "plugins": ["threadkeeper/opentelemetry"] }
  *
  * Each generated event gets a span `send TOPIC`; each handled one gets a span `process TOPIC`, also in the topics to which handlers emit.
  * All of them are one trace. It travels in the event's `traceparent`, so spans of senders and receivers belong to the same trace. Names
  * follow OpenTelemetry's semantic conventions for messaging. The span `process TOPIC` is the active one in `handle` and `onTimer`.
- * An event that you publish without a `traceparent` gets a span `send TOPIC` too. With `start`, it is a child of your active span.
+ * An event that you publish without a `traceparent` gets a span `send TOPIC` too. It is a child of your active span.
+ * Each other attempt gets a span with its error, which is active in your code: `job NAME`, `consume TOPIC`, or the name of a step.
  */
 
 import type * as Api from '@opentelemetry/api';
-import { type BatchInfo, type CloudEvent, type DeadLetter, definePlugin, fields } from 'threadkeeper/plugin';
+import {
+  type AttemptInfo,
+  type BatchInfo,
+  type CloudEvent,
+  type DeadLetter,
+  definePlugin,
+  type EndedAttempt,
+  fields,
+} from 'threadkeeper/plugin';
 
 const API = '@opentelemetry/api';
 const SCOPE = 'threadkeeper';
 /** Seconds, as the conventions advise for durations. */
 const BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
+const ATTEMPT_BUCKETS = [...BUCKETS, 30, 120, 600, 3600];
 
 export default definePlugin({
   name: 'opentelemetry',
   options: fields({}),
   apply({ hooks }) {
     let telemetry: Telemetry | null = null;
-    hooks.init.tap(async () => {
-      telemetry = new Telemetry(await loadApi());
-    });
+    const module = (): string => new URL('./opentelemetry-context.js', import.meta.url).href;
+    const load = async (): Promise<void> => {
+      const api = await loadApi();
+      telemetry ??= new Telemetry(api);
+    };
+    hooks.init.tap(load);
     hooks.generated.tap((events, info) => telemetry?.send(events, info) ?? events);
     hooks.publishing.tap((event, topic) => telemetry?.publish(event, topic) ?? event);
     hooks.handling.tap((events, info) => telemetry?.begin(events, info));
     hooks.handled.tap((events, info) => telemetry?.end(events, info));
     hooks.deadLettered.tap((letter) => telemetry?.fail(letter));
     hooks.callContext.tap(() => ({
-      module: new URL('./opentelemetry-context.js', import.meta.url).href,
+      module: module(),
       valueFor: (event, thread) => telemetry?.carry(event, thread),
     }));
+    // A test's own host may have only the hooks above.
+    if (!hooks.attempted) return;
+    hooks.attempting.tap((attempt, event) => telemetry?.beginAttempt(attempt, event));
+    hooks.attempted.tap((attempt, event) => telemetry?.endAttempt(attempt, event));
+    hooks.attemptContext.tap(() => {
+      // A process that only consumes calls no `init`. Its first attempt waits for the module, which imports the same package later.
+      load().catch(() => {}); // the module fails too, and that is logged
+      return { module: module(), valueFor: (attempt, thread) => telemetry?.carryAttempt(attempt, thread) };
+    });
   },
 });
 
@@ -46,7 +68,8 @@ async function loadApi(): Promise<typeof Api> {
 }
 
 interface Processing {
-  readonly span: Api.Span;
+  /** Null after an attempt that has not succeeded. */
+  span: Api.Span | null;
   readonly startedAtMs: number;
 }
 
@@ -56,6 +79,9 @@ class Telemetry {
   readonly #sent: Api.Counter;
   readonly #consumed: Api.Counter;
   readonly #duration: Api.Histogram;
+  readonly #attemptDuration: Api.Histogram;
+  /** The spans of running attempts, by id. An event's attempt uses the span in `#processing` instead. */
+  readonly #attempts = new Map<string, Api.Span>();
   /** What handlers are working on. */
   readonly #processing = new WeakMap<object, Processing>();
 
@@ -75,6 +101,11 @@ class Telemetry {
       unit: 's',
       description: 'Time from the call of a handler until its effects are applied',
       advice: { explicitBucketBoundaries: BUCKETS },
+    });
+    this.#attemptDuration = meter.createHistogram('threadkeeper.attempt.duration', {
+      unit: 's',
+      description: 'Duration of the calls of handlers, jobs, steps and consumers',
+      advice: { explicitBucketBoundaries: ATTEMPT_BUCKETS },
     });
   }
 
@@ -100,7 +131,7 @@ class Telemetry {
   begin(events: readonly CloudEvent[], { pipeline, topic }: BatchInfo): void {
     for (const event of events) {
       const again = this.#processing.get(event);
-      if (again !== undefined) this.#endFailed(again.span, 'failed, and is tried again');
+      if (again?.span) this.#endFailed(again.span, 'failed, and is tried again');
       const attributes = {
         ...attributesOf('process', 'process', topic),
         'messaging.consumer.group.name': pipeline,
@@ -114,23 +145,60 @@ class Telemetry {
 
   /**
    * What operators give to a handler has no span of its own, and continues the trace that it names.
-   * @returns a `CarriedSpan` for opentelemetry-context.ts
+   * @returns the value for opentelemetry-context.ts
    */
   carry(event: CloudEvent, thread: 'main' | 'handler'): unknown {
     const span = this.#processing.get(event)?.span ?? this.#api.trace.getSpan(this.#traceOf(event));
-    if (span === undefined) return undefined;
-    if (thread === 'main') return { span };
-    const { traceId, spanId, traceFlags, traceState } = span.spanContext();
-    return { traceId, spanId, traceFlags, state: traceState?.serialize() };
+    return { carried: carried(span, thread) };
+  }
+
+  beginAttempt({ id, kind, name, startedAtMs }: AttemptInfo, event: CloudEvent): void {
+    if (kind !== 'run' && this.#processing.get(event)?.span) return;
+    const options = { kind: this.#api.SpanKind.CONSUMER, startTime: new Date(startedAtMs) };
+    this.#attempts.set(
+      id,
+      this.#tracer.startSpan(kind === 'step' ? name : `${kind} ${name}`, options, this.#traceOf(event)),
+    );
+  }
+
+  carryAttempt({ id, kind }: AttemptInfo, thread: 'main' | 'handler'): unknown {
+    return { carried: carried(this.#attempts.get(id), thread), isStep: kind === 'step' || kind === 'undo' };
+  }
+
+  endAttempt(attempt: EndedAttempt, event: CloudEvent): void {
+    const { id, pipeline, kind, outcome, startedAtMs, ms } = attempt;
+    const labels = { 'threadkeeper.pipeline': pipeline, 'threadkeeper.kind': kind, 'threadkeeper.outcome': outcome };
+    this.#attemptDuration.record(ms / 1000, labels);
+    const own = this.#attempts.get(id);
+    const processing = this.#processing.get(event);
+    const span = own ?? processing?.span;
+    if (!span) return;
+
+    span.setAttributes(labels).setAttribute('threadkeeper.attempt', attempt.attempt);
+    if (attempt.key !== null) span.setAttribute('threadkeeper.key', attempt.key);
+    if (outcome === 'retry' || outcome === 'failed') this.#recordError(span, attempt.error);
+    if (this.#attempts.delete(id)) span.end(new Date(startedAtMs + Math.ceil(ms)));
+    else if (processing !== undefined && outcome !== 'done' && outcome !== 'aborted') {
+      // After an abort, `handling` is not called again, so that span stays open for the next call.
+      span.end();
+      processing.span = null;
+    }
+  }
+
+  #recordError(span: Api.Span, error: unknown): void {
+    const { name = 'Error', message = typeof error === 'object' ? '' : String(error), stack } = Object(error);
+    // Without its code, which the SDK would report in place of its name.
+    span.recordException({ name, message, stack });
+    span.setAttribute('error.type', name).setStatus({ code: this.#api.SpanStatusCode.ERROR, message });
   }
 
   end(events: readonly CloudEvent[], info: BatchInfo): void {
-    for (const event of events) this.#take(event, info)?.span.end();
+    for (const event of events) this.#take(event, info)?.span?.end();
   }
 
   fail({ event, cause, pipeline, topic }: DeadLetter): void {
     const processing = this.#take(event, { pipeline, topic }, { 'error.type': 'dead_letter' });
-    if (processing !== null) this.#endFailed(processing.span, cause.message);
+    if (processing?.span) this.#endFailed(processing.span, cause.message);
   }
 
   /** Null if no handler started on it, as for an expired event. */
@@ -162,6 +230,13 @@ class Telemetry {
     const context = { traceId, spanId, traceFlags: Number.parseInt(flags, 16) & 1, isRemote: true, ...state };
     return this.#api.isSpanContextValid(context) ? trace.setSpanContext(ROOT_CONTEXT, context) : ROOT_CONTEXT;
   }
+}
+
+function carried(span: Api.Span | undefined, thread: 'main' | 'handler'): unknown {
+  if (span === undefined) return undefined;
+  if (thread === 'main') return { span };
+  const { traceId, spanId, traceFlags, traceState } = span.spanContext();
+  return { traceId, spanId, traceFlags, state: traceState?.serialize() };
 }
 
 function attributesOf(name: string, type: string, topic: string): Api.Attributes {

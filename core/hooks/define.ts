@@ -11,7 +11,7 @@ import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
 import type { Operator } from './operator.ts';
-import type { FullHooks, PluginHooks } from './plugin-hooks.ts';
+import type { AttemptHooks, FullHooks, PluginHooks } from './plugin-hooks.ts';
 import type {
   FailureVerdict,
   Generator,
@@ -69,7 +69,7 @@ export interface PluginHost {
   readonly log: PluginLog;
 }
 
-/** The API that a plugin's `apply` receives. */
+/** The API that a plugin's `apply` receives. Its `hooks` also has the `AttemptHooks`. */
 export interface FullHost extends PluginHost {
   readonly hooks: FullHooks;
 }
@@ -78,7 +78,9 @@ export interface FullHost extends PluginHost {
  * Gives the parameter of `apply` two types. For the plugin's author, `Side` is any string, so the host is a `FullHost`. For code that
  * calls `apply`, `Side` has its default, so a test may pass a smaller `PluginHost`.
  */
-type HostFor<Side extends string> = (Record<string, FullHost> & { caller: FullHost | PluginHost })[Side];
+type HostFor<Side extends string> = (Record<string, FullHost & { readonly hooks: AttemptHooks }> & {
+  caller: FullHost | PluginHost;
+})[Side];
 
 /**
  * A plugin module's default export: a plugin, a plugin with options, or a function that takes options and returns a

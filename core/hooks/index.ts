@@ -111,6 +111,7 @@ export { SerialQueue, SerialQueues } from '../kit/serial-queue.ts';
 export type { StandardIssue, StandardResult, StandardSchema } from '../kit/standard-schema.ts';
 export { localTimeIn, timeZone } from '../kit/time-zone.ts';
 export { type DateOrder, parseTime, UNIX_TIME_MIN, unixTimeMs } from '../kit/written-time.ts';
+export type { AttemptContext, AttemptInfo, EndedAttempt } from './attempts.ts';
 export { type Condition, condition } from './condition.ts';
 export type { ContextLog } from './context-log.ts';
 export {
@@ -144,6 +145,7 @@ export {
 } from './keyed-operators.ts';
 export type { Discard, Operator, OperatorOutput, OperatorScope, TickScope } from './operator.ts';
 export type {
+  AttemptHooks,
   BatchInfo,
   CallContext,
   EnterContext,

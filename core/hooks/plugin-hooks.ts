@@ -13,6 +13,7 @@ import type { DeadLetter } from '../events/contracts.ts';
 import { type CloudEvent, parseEvent } from '../events/envelope/envelope.ts';
 import { PluginError } from '../kit/errors.ts';
 import { propertiesOf } from '../kit/properties.ts';
+import type { AttemptContext, AttemptInfo, AttemptMeter, EndedAttempt } from './attempts.ts';
 import type { Operator } from './operator.ts';
 import type { Generator, Handler, HealthReport, Propagator, StepRecipe } from './steps.ts';
 
@@ -64,7 +65,7 @@ export interface PluginHooks {
   readonly generated: Tap<[readonly CloudEvent[], BatchInfo], readonly CloudEvent[]>;
   /**
    * Called for each event that `publish` or `request` sends to a configured topic. It runs in the caller's async context only
-   * with the runtime that `start` returns. Sync waterfall, in load order: return the event, or a copy with more attributes.
+   * if the caller's process runs the pipelines. Sync waterfall, in load order: return the event, or a copy with more attributes.
    * Throwing or returning an invalid event rejects the call.
    */
   readonly publishing: Tap<[event: CloudEvent, topic: string], CloudEvent>;
@@ -138,12 +139,27 @@ export interface FullHooks extends NamedTaps {
   readonly problem: NamedTap<[KeyProblem], void>;
 }
 
+/**
+ * The hooks that see each call of your code. They run on the main thread of the process that makes the attempt. Their second argument
+ * is the attempt's event, as `handling` or `callContext` gets it. Sync, in load order, read-only. Errors are reported.
+ */
+export interface AttemptHooks {
+  /** Called when an attempt begins. For a handler's events and timers, and for `run`, it comes late: just before `attempted`. */
+  readonly attempting: NamedTap<[attempt: AttemptInfo, event: CloudEvent], void>;
+  /** Called once for each `attempting`, when the outcome is known. */
+  readonly attempted: NamedTap<[attempt: EndedAttempt, event: CloudEvent], void>;
+  /** Like `callContext`, for the attempts whose `attempting` is on time: those of tasks, jobs, steps and consumers. */
+  readonly attemptContext: NamedTap<[], AttemptContext>;
+}
+
 /** What the hook `problem` receives. */
 export interface KeyProblem {
   readonly pipeline: string;
   readonly key: string;
   /** The value of the label, which has at most 256 characters. */
   readonly cause: string;
+  /** For a job or a run: the stored error, with its `name`, `stack`, `code`, `cause` and `status`. */
+  readonly error?: Error;
 }
 
 /** The hooks by which plugins provide steps of one kind, by name. */
@@ -184,6 +200,7 @@ interface PluginLife {
   /** Null if it does not report its health. */
   health: (() => HealthReport | Promise<HealthReport>) | null;
   callContext: (() => CallContext) | null;
+  attemptContext?: () => AttemptContext;
   /** The one-time stages that have already run. */
   readonly done: Set<LifecycleName>;
   /** Its `stop` taps. They never throw. */
@@ -191,6 +208,11 @@ interface PluginLife {
 }
 
 type Attach<Arguments extends readonly unknown[], Result> = (fn: (...args: Arguments) => Result) => void;
+
+interface Context<Subject> {
+  readonly module: string;
+  valueFor(subject: Subject, thread: 'main' | 'handler'): unknown;
+}
 
 interface StepName {
   readonly plugin: string;
@@ -257,6 +279,11 @@ export class HookTable {
   readonly handled = new SyncHook<[readonly CloudEvent[], BatchInfo]>(['events', 'info']);
   readonly deadLettered = new SyncHook<[DeadLetter]>(['letter']);
   readonly problem = new SyncHook<[KeyProblem]>(['problem']);
+  readonly attempting = new SyncHook<[AttemptInfo, CloudEvent]>(['attempt', 'event']);
+  readonly attempted = new SyncHook<[EndedAttempt, CloudEvent]>(['attempt', 'event']);
+  /** Null unless the process serves metrics. */
+  meter: AttemptMeter | null = null;
+  #hasAttemptContext = false;
   readonly #report: (error: PluginError) => void;
   readonly #deadline: Deadline;
   readonly #lives = new Map<string, PluginLife>();
@@ -271,6 +298,11 @@ export class HookTable {
   constructor(report: (error: PluginError) => void, deadline: Deadline = (work) => work) {
     this.#report = report;
     this.#deadline = deadline;
+  }
+
+  /** Otherwise attempts are neither timed nor described. */
+  get watchesAttempts(): boolean {
+    return this.meter !== null || this.#hasAttemptContext || this.attempting.isUsed() || this.attempted.isUsed();
   }
 
   /** Ends loading. Idempotent. */
@@ -315,7 +347,7 @@ export class HookTable {
   }
 
   /** Creates the hooks that one plugin taps. */
-  tapsFor(plugin: string): FullHooks {
+  tapsFor(plugin: string): FullHooks & AttemptHooks {
     const life: PluginLife = { isOver: false, claims: [], health: null, callContext: null, done: new Set(), stops: [] };
     this.#lives.set(plugin, life);
     const stage = (name: LifecycleName, failure: 'fatal' | 'reported') => {
@@ -352,6 +384,12 @@ export class HookTable {
       handled: observer('handled', (fn) => this.handled.tap(plugin, fn)),
       deadLettered: observer('deadLettered', (fn) => this.deadLettered.tap(plugin, fn)),
       problem: observer('problem', (fn) => this.problem.tap(plugin, fn)),
+      attempting: observer('attempting', (fn) => this.attempting.tap(plugin, fn)),
+      attempted: observer('attempted', (fn) => this.attempted.tap(plugin, fn)),
+      attemptContext: this.#valueTap(plugin, 'attemptContext', (fn) => {
+        life.attemptContext = fn;
+        this.#hasAttemptContext = true;
+      }),
     };
   }
 
@@ -369,11 +407,20 @@ export class HookTable {
 
   /** The plugins' call contexts, in load order. Their `valueFor` never throws. */
   callContexts(): readonly CallContext[] {
-    return [...this.#lives].flatMap(([plugin, { callContext }]) => {
-      const context = callContext === null ? undefined : this.#reported(plugin, 'callContext', callContext);
+    return this.#contexts('callContext', (life) => life.callContext?.());
+  }
+
+  /** Like `callContexts`. */
+  attemptContexts(): readonly AttemptContext[] {
+    return this.#contexts('attemptContext', (life) => life.attemptContext?.());
+  }
+
+  #contexts<Subject>(hook: string, ask: (life: PluginLife) => Context<Subject> | undefined): Context<Subject>[] {
+    return [...this.#lives].flatMap(([plugin, life]) => {
+      const context = this.#reported(plugin, hook, () => ask(life));
       if (context === undefined) return [];
-      const valueFor: CallContext['valueFor'] = (event, thread) =>
-        this.#reported(plugin, 'callContext', () => context.valueFor(event, thread));
+      const valueFor: Context<Subject>['valueFor'] = (subject, thread) =>
+        this.#reported(plugin, hook, () => context.valueFor(subject, thread));
       return { module: context.module, valueFor };
     });
   }

@@ -6,11 +6,13 @@ import type { Provided, StepContext } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
 import { asTaskResult, check, copyOf, readOutput } from '../runs/values.ts';
+import { callWatched, type Watched } from '../runs/watch.ts';
 import type { TaskResult } from './inputs.ts';
 import { readValue } from './large-values.ts';
 import { retryOf } from './proceed.ts';
 import type { Job, Value } from './record.ts';
 import { errorOfJob } from './replies.ts';
+import { firstDueAtMs } from './reports.ts';
 import type { Rules } from './turn.ts';
 
 /** A definition with its defaults and options, and without its types. */
@@ -25,7 +27,7 @@ export interface Attempt {
   readonly definition: JobDefinition;
   readonly key: string;
   readonly job: Job;
-  readonly task: Provided<TaskContext>;
+  readonly task: Provided<TaskContext> & Watched;
   readonly context: Pick<HandlerContext, 'clock'>;
   readonly warn: Warn;
   /** When the handler was created. An older job may have passed another `input` schema. */
@@ -49,8 +51,11 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
     saved = copy;
   };
   const call = Object.assign(contextOf(task, `${runId}:step:1:run`, job.run?.attempts), { checkpoint, resumed, key });
+  task.watch?.wasDue(firstDueAtMs(job));
   try {
-    const value = await scopes.run({ warn, inside: 'the job' }, async () => await definition.run(event, call));
+    const run = async () => await definition.run(event, call);
+    const value = await scopes.run({ warn, inside: 'the job' }, callWatched, task, run);
+    if (task.watch) await foreseeHold(attempt, value);
     return { runId, value: asTaskResult(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
   } catch (error) {
     const { usesAttempt, retryAfterMs } = propertiesOf(error);
@@ -58,6 +63,13 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
     const untilMs = Math.ceil(context.clock.now() + Math.max(0, retryAfterMs));
     return { runId, wait: { untilMs, why: messageOf(error), checkpoint: saved } };
   }
+}
+
+/** A result that the topic's `reply` schema refuses will hold the job in its next turn. So this attempt has failed. */
+async function foreseeHold({ definition: { reply }, task }: Attempt, value: unknown): Promise<void> {
+  if (reply === undefined) return;
+  const checked = await check(reply, plainCopyOf(value), 'the result of run').catch((error: unknown) => ({ error }));
+  if ('error' in checked) task.watch?.threw(checked.error);
 }
 
 export async function callOnFailure(attempt: Attempt): Promise<undefined> {
@@ -68,6 +80,8 @@ export async function callOnFailure(attempt: Attempt): Promise<undefined> {
   try {
     await scopes.run(
       { warn, inside: 'onFailure' },
+      callWatched,
+      task,
       async () => await definition.onFailure(errorOfJob(job), event, call),
     );
   } catch (error) {

@@ -21,6 +21,7 @@ import { JobHandler } from './handler.ts';
 import { IF_OPEN } from './phases.ts';
 import { readerOf } from './reader.ts';
 import type { KeepTimes } from './record.ts';
+import { attemptsOf } from './reports.ts';
 import { cronOptionsOf, faultInSchedule, type JobSchedule } from './schedule.ts';
 import type { Rules } from './turn.ts';
 import { viewOf } from './view.ts';
@@ -125,7 +126,7 @@ export function defineJob<
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
     schedules: cronOptionsOf(definition.schedule, startOn),
-    view: { ...viewOf(rules), ...readsOf(readerOf(rules)) },
+    view: { ...viewOf(rules), ...readsOf(readerOf(rules)), attempts: attemptsOf(name) },
     create: (options: Options, context: HandlerContext) => {
       if (definition.run === undefined) throw new TypeError(`job ${name} needs a function run`);
       return new JobHandler(withOptions(options), context);

@@ -24,6 +24,7 @@ import { copyOfParsed } from '../runs/plain-json.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { check, type SchemaOutput, writeOutput } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
+import type { Watched } from '../runs/watch.ts';
 import { apply, needsStage } from './apply.ts';
 import { callOnFailure, callRun, type JobDefinition } from './attempt.ts';
 import { commitOf, FORGOTTEN } from './commit.ts';
@@ -35,6 +36,7 @@ import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, TASKS, taskNameOf } from './record.ts';
 import { originalOf } from './repeats.ts';
 import { outcomeOf, replyOf } from './replies.ts';
+import { reportEnds } from './reports.ts';
 import type { Turn } from './turn.ts';
 
 /** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
@@ -42,7 +44,7 @@ const ABORT_WAIT_MS = 5000;
 /** How many entries `#changes` keeps. An entry is needed only until its commit, so the latest ones are enough. */
 const CHANGES_MAX = 1000;
 
-type Call = Handling & KeyAccess & Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
+type Call = Handling & KeyAccess & Watched & Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
 type Result = TypedResult | Promise<TypedResult>;
 /** Adds what only one kind of call needs, such as a command's reply. */
 type AddToTurn = (turn: Turn) => void;
@@ -243,6 +245,7 @@ export class JobHandler {
     const turn = apply(before, input, this.#definition, { nowMs, stage, labels, isUncertain });
     addTo?.(turn);
     checkInvariants(before, turn.record);
+    if (call.watch) reportEnds(call.watch, before?.job, turn);
 
     const ref = before?.job?.task;
     if (ref !== undefined && input.type !== 'outcome') this.#noteChange(`${ref}/${key}`, turn.record);

@@ -45,6 +45,9 @@ export interface OutcomeInput {
 
 export interface TaskData {
   readonly ref: string;
+  /** For the hooks: the attempts of earlier tasks, and whether this one only checks a held result again. */
+  readonly earlier?: number | undefined;
+  readonly isCheck?: boolean;
 }
 
 /** What the task `run` returns. */

@@ -3,6 +3,7 @@
 import { taskOf } from '../runs/attempts.ts';
 import type { StepRetry } from '../runs/context.ts';
 import { finish, isExhausted, queue, retry } from './actions.ts';
+import type { TaskData } from './inputs.ts';
 import { isEnd, type Phase, rowOf } from './phases.ts';
 import { type Job, TASKS } from './record.ts';
 import { beginNext, takeOver } from './starts.ts';
@@ -78,7 +79,9 @@ export function retryOf({ retry, timeoutMs }: Rules, { start }: Job, name: keyof
 }
 
 /** The task's `ref` includes the job's id, so that we cannot mistake it for a task of an earlier, deleted job. */
-function newTask({ record }: Turn, job: Job): { readonly ref: string } {
+function newTask({ record }: Turn, job: Job): TaskData {
   job.task = `${job.start.id.slice(0, 8)}-${record.order}`;
-  return { ref: job.task };
+  if (job.onFailure === undefined && job.result !== undefined) return { ref: job.task, isCheck: true };
+  const earlier = (job.onFailure ?? job.run)?.attempts;
+  return earlier ? { ref: job.task, earlier } : { ref: job.task };
 }

@@ -6,6 +6,7 @@
 
 import type { CloudEvent, LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
 import type { Askers } from '../runs/callers.ts';
+import type { StoredFailure } from '../runs/errors.ts';
 import type { KnownStarts } from '../runs/known-starts.ts';
 import type { KeptOutcomes } from '../runs/outcomes.ts';
 import type { StepRecord } from '../runs/run-state.ts';
@@ -97,7 +98,7 @@ export interface Value {
   readonly digest?: string | undefined;
 }
 
-export interface Calls extends Omit<StepRecord, 'name'> {
+export interface Calls extends Omit<StepRecord, 'name'>, StoredFailure {
   /** It has failed by using up its attempts, and not by a `NonRetryableError`. */
   readonly isExhausted?: true | undefined;
 }

@@ -3,7 +3,7 @@
 import { faultInReply, type LaterReply, RequestError } from '../../core/hooks/index.ts';
 import { type Askers, repliesWith } from '../runs/callers.ts';
 import type { RunOutcome } from '../runs/commands.ts';
-import { errorOf } from '../runs/errors.ts';
+import { errorOf, recordIn } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { INTERRUPTED_JOB, isOwned, NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
@@ -41,12 +41,11 @@ function hasNumber({ number, tookOver }: Job, run: number): boolean {
 
 /** What the job's code has thrown. */
 function failureOfJob({ run, error = 'failed' }: Job): ErrorRecord {
-  return { name: 'Error', message: run?.error ?? error, code: run?.code, cause: run?.cause };
+  return recordIn({ ...run, error: run?.error ?? error });
 }
 
 export function errorOfJob(job: Job): Error {
-  const stack = job.run?.stack;
-  return Object.assign(errorOf(failureOfJob(job)), stack && { stack });
+  return errorOf(failureOfJob(job), job.run?.stack);
 }
 
 export function repliesToCallers(job: Job): LaterReply[] {
@@ -59,7 +58,8 @@ export function repliesToCallers(job: Job): LaterReply[] {
 function failureForCallers(job: Job): RequestError {
   // A workflow that has called this job is held if it gets the reason `dead-letter`, and does not fail.
   const reason = isExhausted(job) ? 'dead-letter' : 'failed';
-  const cause = errorOfJob(job);
+  // A workflow decides by the cause's name, so an error that is not declared keeps its own name only in its message.
+  const cause = errorOfJob(isExhausted(job) && job.run ? { ...job, run: { ...job.run, thrown: undefined } } : job);
   if (holdsWorkflow(job)) cause.name = NOTICES.failedJob;
   return Object.assign(new RequestError(reason, job.error ?? 'failed'), { cause });
 }

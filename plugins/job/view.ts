@@ -79,7 +79,7 @@ export function show(record: JobRecord, key: ViewedKey): WorkflowRun {
 function stepOf(job: Job, name: keyof typeof TASKS, key: ViewedKey, result?: unknown): StepRecord | undefined {
   const calls = job[name];
   if (calls === undefined) return undefined;
-  const { isExhausted: _, ...shown } = calls;
+  const { isExhausted: _, thrown: __, ...shown } = calls;
   const step = { name, nth: name === 'run' ? undefined : 0, ...shown, result };
   const task = calls.status === 'pending' && job.task !== undefined ? key.task(TASKS[name]) : undefined;
   if (task?.lastFailure === undefined) return withoutUndefined(step);

@@ -26,8 +26,8 @@ export function marked(error: unknown): unknown {
 }
 
 /** Ends a task without failing its step. */
-export function skipped(why: string): Error {
-  return Object.assign(new NonRetryableError(why), { code: SKIPPED });
+export function skipped(why: string, options?: ErrorOptions): Error {
+  return Object.assign(new NonRetryableError(why, options), { code: SKIPPED });
 }
 
 /** For a handler's result: all work of a run has the trace and the priority of its start. */

@@ -31,9 +31,23 @@ export function noReplyError(message: string): RequestError {
   });
 }
 
-export function failureOf(error: unknown): Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'> {
-  const { code, cause } = recordOf(error);
-  return { error: messageOf(error), code, cause, stack: stackOf(error) };
+/** An error in the record of a step or a job. */
+export interface StoredFailure extends Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'> {
+  /** Absent for a plain Error, and before data format 12. */
+  thrown?: Pick<ErrorRecord, 'name' | 'status'> | undefined;
+}
+
+export function failureOf(error: unknown): StoredFailure {
+  const { name, status, code, cause } = recordOf(error);
+  const thrown = name === 'Error' && status === undefined ? undefined : { name, status };
+  return { error: messageOf(error), code, cause, stack: stackOf(error), thrown };
+}
+
+/** The reverse of `failureOf`. */
+export function recordIn({ error = 'failed', code, cause, thrown }: StoredFailure): ErrorRecord {
+  const prefix = `${thrown?.name}: `;
+  const message = thrown !== undefined && error.startsWith(prefix) ? error.slice(prefix.length) : error;
+  return { name: 'Error', ...thrown, message, code, cause };
 }
 
 export function stackOf(error: unknown): string | undefined {
@@ -42,18 +56,19 @@ export function stackOf(error: unknown): string | undefined {
 }
 
 export function recordOf(error: unknown, causesLeft = CAUSES_MAX): ErrorRecord {
-  const { name = 'Error', message = error, code, cause } = propertiesOf(error);
+  const { name = 'Error', message = error, code, status, cause } = propertiesOf(error);
   return {
     name: String(name),
     message: messageOf(message),
     code: typeof code === 'string' || typeof code === 'number' ? code : undefined,
+    ...(typeof status === 'number' && Number.isFinite(status) && { status }),
     cause: cause === undefined || causesLeft === 0 ? undefined : recordOf(cause, causesLeft - 1),
   };
 }
 
-export function errorOf({ name, message, code, cause }: ErrorRecord): Error {
+export function errorOf({ name, message, code, status, cause }: ErrorRecord, stack = `${name}: ${message}`): Error {
   const error = new Error(message, cause && { cause: errorOf(cause) });
-  return Object.assign(error, { name, stack: `${name}: ${message}` }, code === undefined ? {} : { code });
+  return Object.assign(error, { name, stack }, code !== undefined && { code }, status !== undefined && { status });
 }
 
 /** For a caught error or a stored value, which can be anything. */

@@ -23,6 +23,8 @@ export interface ErrorRecord {
   readonly name: string;
   readonly message: string;
   readonly code?: string | number | undefined;
+  /** As in the errors of HTTP clients. */
+  readonly status?: number | undefined;
   readonly cause?: ErrorRecord | undefined;
 }
 

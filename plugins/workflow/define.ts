@@ -20,6 +20,7 @@ import type { FullContext, LiveContext, ProvidedContext, RunContext, WorkflowCon
 import { WorkflowHandler } from './handler.ts';
 import { readerOf } from './reader.ts';
 import type { Workflow } from './replay/replay.ts';
+import { attemptsOf } from './reports.ts';
 import { RUN_VIEW } from './view.ts';
 
 /** A definition whose `run` needs no more than a `FullContext`. */
@@ -113,7 +114,11 @@ export function defineWorkflow<
   const handler = {
     concurrency: 100,
     state: RUN_SCHEMA,
-    view: { ...RUN_VIEW, ...readsOf(readerOf({ name, startOn, cancelOn, version, restart })) },
+    view: {
+      ...RUN_VIEW,
+      attempts: attemptsOf(name),
+      ...readsOf(readerOf({ name, startOn, cancelOn, version, restart })),
+    },
     create: (given: Options, context: HandlerContext) => new WorkflowHandler(workflow(given), context),
   };
   return runPluginOf(definition, handler, { moreOptions: ['version', 'cancelOn', 'restart'] });

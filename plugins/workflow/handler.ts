@@ -46,6 +46,7 @@ import { Turn } from './life/turn.ts';
 import { awaitNextUndoAttempt, findUndo } from './life/undo.ts';
 import { type CachedRun, RunCache } from './replay/cache.ts';
 import type { Workflow } from './replay/replay.ts';
+import { watchEnds } from './reports.ts';
 import { Step } from './steps/step.ts';
 import { isHead, type RunHead } from './stored/head.ts';
 import { watchInvariants } from './stored/invariants.ts';
@@ -224,6 +225,8 @@ export class WorkflowHandler {
   /** If the turn itself throws, as for a schema, the event is at fault. */
   async #isAtFault(call: HandlerCall): Promise<boolean> {
     if (call.schemaFault !== undefined) return true;
+    // This turn is only a trial, so what it ends or throws must not be reported.
+    Object.assign(call, { watch: undefined });
     try {
       await this.handle(call.event, call);
       return false;
@@ -273,15 +276,19 @@ async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<Typ
   const checkInvariants = watchInvariants(run);
   if (isRetried(head, call.labels)) applyRetry(turn, run.row.retry);
   const { held, stuck } = head;
+  const reportEnd = call.watch && watchEnds(call.watch, run);
+  turn.watch = call.watch;
 
   await act(turn);
 
   awaitNextUndoAttempt(turn, stuck);
   awaitNewerCode(turn, stuck);
   giveResults(turn);
+  reportEnd?.();
   const hasBegunNext = beginNext(turn);
   if (hasBegunNext) await proceed(turn);
   if (head.owner !== undefined) await tellParent(turn, told, call);
+  reportEnd?.();
   checkInvariants();
   const result = turn.result();
   reportNewHold(turn, held);

@@ -4,10 +4,11 @@ import type { Delivery, Handling, KeyAccess, TaskPause } from '../../core/hooks/
 import { COMMANDS, type Command, commandOfEvent, isCommand } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
+import type { Watched } from '../runs/watch.ts';
 import type { Workflow } from './replay/replay.ts';
 import type { Phase } from './stored/phases.ts';
 
-export type HandlerCall = Handling & KeyAccess & Partial<TaskPause>;
+export type HandlerCall = Handling & KeyAccess & Partial<TaskPause> & Watched;
 
 export type Input =
   | { readonly type: 'start' }

@@ -47,8 +47,10 @@ function match(pattern: RegExp, line = ''): RegExpExecArray {
 }
 
 function belongs(sample: string, labels: string, { name, type }: { name: string; type: string }): boolean {
+  const isTotal = sample === `${name}_sum` || sample === `${name}_count`;
+  if (type === 'histogram') return sample === `${name}_bucket` ? labels.includes('le="') : isTotal;
   if (type !== 'summary') return sample === name;
-  return sample === name ? labels.includes('quantile="') : sample === `${name}_sum` || sample === `${name}_count`;
+  return sample === name ? labels.includes('quantile="') : isTotal;
 }
 
 function toNumber(text: string): number {

@@ -87,6 +87,22 @@ export interface StateView {
    * `data`, and emits what this returns.
    */
   onErasedRequest?(data: unknown): EmittedEvent | undefined;
+  /** @internal Set for jobs and workflows, whose own calls are bookkeeping, and whose tasks call the user's code. */
+  readonly attempts?: RunAttempts;
+}
+
+interface RunAttempts {
+  /** The definition's name. */
+  readonly name: string;
+  /** The error code of a task that its run no longer needs. */
+  readonly skippedCode: string;
+  /** What a task calls; null if it calls nothing. `earlier` counts the attempts of the tasks before it. */
+  describe(
+    task: string,
+    data: unknown,
+  ): { kind: 'job' | 'step' | 'undo' | 'onFailure'; name: string; earlier?: number | undefined } | null;
+  /** The error behind the label `problem`. */
+  problemOf(state: unknown, key: string): Error | undefined;
 }
 
 export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored: StoredEntries): ViewedKey {

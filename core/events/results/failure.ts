@@ -8,6 +8,7 @@
 import { isError } from '../../kit/errors.ts';
 import { number } from '../../kit/fields.ts';
 import { propertiesOf } from '../../kit/properties.ts';
+import type { PlainError } from '../tasks/task-record.ts';
 
 /**
  * Throw this from a handler if the event can never succeed. The pipeline skips retries and applies its poison policy.
@@ -108,6 +109,8 @@ export interface Failure {
   readonly isRateLimited?: true;
   /** The call has outlasted its `timeoutMs`. */
   readonly isTimeout?: true;
+  /** What was thrown, for the handler's `onFailure`. */
+  readonly error?: PlainError;
 }
 
 export function timeoutFailure(timeoutMs: number): Failure {

@@ -168,13 +168,14 @@ export function plainErrorOf(thrown: unknown, causesLeft = CAUSES_MAX): PlainErr
 }
 
 function readError(thrown: unknown, causesLeft: number): PlainError {
-  const { name, message, stack, code, cause, errors } = propertiesOf(thrown);
+  const { name, message, stack, code, status, cause, errors } = propertiesOf(thrown);
   const cut = (text: unknown): string => String(text).slice(0, ERROR_TEXT_MAX);
   const next: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
   return {
     name: typeof name === 'string' ? cut(name) : 'Error',
     message: cut(typeof message === 'string' ? message : failureOf(thrown).message),
     ...(typeof code === 'string' ? { code: cut(code) } : typeof code === 'number' && { code }),
+    ...(typeof status === 'number' && Number.isFinite(status) && { status }),
     ...(typeof stack === 'string' && { stack: cut(stack) }),
     ...(next !== undefined && causesLeft > 0 && { cause: plainErrorOf(next, causesLeft - 1) }),
   };

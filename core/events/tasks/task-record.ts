@@ -116,6 +116,7 @@ export interface PlainError {
   readonly name: string;
   readonly message: string;
   readonly code?: string | number;
+  readonly status?: number;
   readonly stack?: string;
   readonly cause?: PlainError;
 }

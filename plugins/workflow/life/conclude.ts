@@ -79,6 +79,7 @@ function onError(turn: Turn, error: unknown): void {
     failure: { ...recordOf(error), step },
     isExpected: isOnPurpose || undefined,
   });
+  turn.watch?.threw(error);
   turn.warn('failed', `the run has failed: ${head.error}`, error);
 }
 

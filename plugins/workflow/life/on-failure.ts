@@ -29,10 +29,10 @@ export function onFailureStep({ run, services }: CachedRun): Step {
 }
 
 export function errorOfRun({ error: message = '', failure = { name: 'Error', message }, stack }: RunHead): Error {
-  const { step, code, cause } = failure;
+  const { step, code, status, cause } = failure;
   const error =
     step === undefined
       ? errorOf(failure)
       : new StepError(failure.message, { step, code, cause: cause && errorOf(cause) });
-  return Object.assign(error, stack && { stack });
+  return Object.assign(error, stack && { stack }, status !== undefined && { status });
 }

@@ -3,8 +3,9 @@
 import { type LaterReply, RequestError, type Timer, type TimerSetting } from '../../../core/hooks/index.ts';
 import { traceAndPriorityOf } from '../../runs/attempts.ts';
 import { repliesWith } from '../../runs/callers.ts';
-import { messageOf, stackOf } from '../../runs/errors.ts';
+import { messageOf, recordOf, stackOf } from '../../runs/errors.ts';
 import type { Warn } from '../../runs/scope.ts';
+import type { Watch } from '../../runs/watch.ts';
 import { stuckText } from '../old-rules/dead-letter.ts';
 import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
 import type { Workflow } from '../replay/replay.ts';
@@ -26,6 +27,7 @@ export class Turn {
   /** This turn's timer. Its data is the deadline that it was set for, so firing it early ends only that wait. */
   timer: Timer | undefined;
   event: StoredEvent | undefined;
+  watch: Watch | undefined;
   /** Whether this turn has replaced the key's run, or its round. */
   hasReplaced = false;
   /** The earliest time at which the run has something to do. */
@@ -81,10 +83,12 @@ export class Turn {
     const stuck = {
       error: [why, messageOf(error)].filter(Boolean).join(': '),
       stack: stackOf(error),
+      failure: recordOf(error),
       rejectsCallers: rules.stopsByLetter && why === undefined && !hasParent,
       retryVersion,
     };
     holdRun(head, stuck);
+    this.watch?.threw(typeof error === 'string' ? new Error(error) : error);
     if (rules.stopsByLetter) this.warn('stuck', stuckText(stuck), error);
     else if (result === undefined) withdrawReturn(head);
   }

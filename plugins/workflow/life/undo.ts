@@ -1,7 +1,7 @@
 /** Undoes the steps of a run, one task at a time and the last first. An undo is a closure of `run`, so a replay has to find it. */
 
 import type { EmittedEvent, TaskOutcome } from '../../../core/hooks/index.ts';
-import { isFinal, messageOf, messageWithCauses, stackOf } from '../../runs/errors.ts';
+import { isFinal, messageOf, messageWithCauses, recordOf, stackOf } from '../../runs/errors.ts';
 import { idOf, labelOf } from '../../runs/run-state.ts';
 import { skipTo } from '../old-rules/skip-to-undo.ts';
 import type { CachedRun } from '../replay/cache.ts';
@@ -54,7 +54,7 @@ export function endUndo(run: Run, record: StoredStep, { result, error, attempt }
   const { attempts = 0, thenEveryMs } = record.undo ?? {};
   record.undo = { status: 'pending', attempts: attempts + attempt };
   if (error !== undefined) {
-    const failure = { error: messageWithCauses(error), stack: stackOf(error) };
+    const failure = { error: messageWithCauses(error), stack: stackOf(error), failure: recordOf(error) };
     return failUndo(run, record, failure, isFinal(error) ? undefined : thenEveryMs);
   }
   if (run.head.stuck?.undo?.step === idOf(record)) releaseRun(run.head);
@@ -63,12 +63,12 @@ export function endUndo(run: Run, record: StoredStep, { result, error, attempt }
   run.save(record);
 }
 
-function failUndo(run: Run, record: StoredStep, { error, stack }: Failure, thenEveryMs?: number): void {
-  record.undo = { ...record.undo, status: 'failed', error, stack };
+function failUndo(run: Run, record: StoredStep, { error, stack, failure }: Failure, thenEveryMs?: number): void {
+  record.undo = { ...record.undo, status: 'failed', error, stack, failure };
   run.stopAtUndo(run.save(record), thenEveryMs);
 }
 
-type Failure = Pick<StoredStep, 'error' | 'stack'>;
+type Failure = Pick<NonNullable<StoredStep['undo']>, 'error' | 'stack' | 'failure'>;
 
 /** For `thenEveryMs`. Call it at the end of a turn. @param before  what had stopped the run at the turn's start */
 export function awaitNextUndoAttempt({ run, timers }: Turn, before: RunHead['stuck']): void {

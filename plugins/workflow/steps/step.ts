@@ -27,6 +27,7 @@ import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { type Scope, scopes } from '../../runs/scope.ts';
 import { asTaskResult, copyOf } from '../../runs/values.ts';
+import { callWatched, type Watched } from '../../runs/watch.ts';
 import type { StepOptions } from '../context.ts';
 import { type Replay, Request } from '../replay/replay.ts';
 import type { StoredStep } from '../stored/records.ts';
@@ -92,14 +93,17 @@ export class Step extends Request {
     const label = labelOf(record);
     try {
       const context = this.#contextOf(record, task);
-      const value = await this.#call({ warn, inside: label, attempt: context.attempt }, () => this.#action(context));
+      const value = await this.#call(task, { warn, inside: label, attempt: context.attempt }, () =>
+        this.#action(context),
+      );
       return asTaskResult(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
       if (!isTriedAgain(task, error, taskOf(this.options, record)))
         throw this.replay.run.rules.holdsErrors ? marked(error) : error;
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
       record.error = messageOf(error);
-      if (isLast()) throw skipped(`it is not retried, because its run is ending: ${messageOf(error)}`);
+      if (isLast())
+        throw skipped(`it is not retried, because its run is ending: ${messageOf(error)}`, { cause: error });
       if (!asksToWait(error))
         warn(`step ${record.name}`, `${label} failed, and is retried: ${messageOf(error)}`, error);
       throw error;
@@ -114,7 +118,7 @@ export class Step extends Request {
     const context = { ...this.#contextOf(record, task), stepId };
     const emits: Scope['emits'] = [];
     try {
-      await this.#call({ warn, inside, emits, attempt: context.attempt }, () =>
+      await this.#call(task, { warn, inside, emits, attempt: context.attempt }, () =>
         this.options.undo?.(copyOf(record.result), context),
       );
       return await Promise.all(
@@ -130,9 +134,9 @@ export class Step extends Request {
     }
   }
 
-  #call(scope: Scope, act: () => unknown): unknown {
+  #call(task: TaskContext & Watched, scope: Scope, act: () => unknown): unknown {
     // A query builder does its work in `then`, so that needs the context too.
-    return this.#caller.runInAsyncScope(() => scopes.run(scope, async () => await act()));
+    return this.#caller.runInAsyncScope(() => scopes.run(scope, callWatched, task, async () => await act()));
   }
 
   #contextOf(record: StoredStep, task: Provided<TaskContext>): Provided<StepContext> {

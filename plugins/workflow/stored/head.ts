@@ -16,7 +16,14 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   /** A held run is `running`, and has `held`. */
   readonly status: Exclude<WorkflowRun['status'], 'held'>;
   /** Why it is held: derived at each commit, from `stuck` and its steps. */
-  readonly held?: { readonly error: string; readonly stack?: string | undefined; readonly step?: string } | undefined;
+  readonly held?:
+    | {
+        readonly error: string;
+        readonly stack?: string | undefined;
+        readonly step?: string;
+        readonly failure?: ErrorRecord;
+      }
+    | undefined;
   /** How often it was retried. */
   readonly retries?: number;
   /** See fit.ts. */
@@ -70,6 +77,8 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
 export interface Stuck {
   readonly error: string;
   readonly stack?: string | undefined;
+  /** What was thrown, for the hook `problem`. */
+  readonly failure?: ErrorRecord | undefined;
   /** Whether its callers get an error once it has its dead letter. */
   readonly rejectsCallers?: boolean;
   readonly hasLetter?: boolean;

@@ -1,7 +1,8 @@
 /** What a run stores beside its head: its start, steps and early events, and the data of its tasks. */
 
 import type { CloudEvent, EmittedEvent } from '../../../core/hooks/index.ts';
-import type { EarlyEvent, StepRecord, UndoRecord } from '../../runs/run-state.ts';
+import type { StoredFailure } from '../../runs/errors.ts';
+import type { EarlyEvent, ErrorRecord, StepRecord, UndoRecord } from '../../runs/run-state.ts';
 import type { SchemaOutput } from '../../runs/values.ts';
 import type { RunHead } from './head.ts';
 
@@ -11,13 +12,18 @@ interface TaskOwner {
   task?: string;
 }
 
-export interface StoredStep extends StepRecord, TaskOwner {
+export interface StoredStep extends StepRecord, TaskOwner, StoredFailure {
   /** Names its entry. */
   readonly number: number;
   /** A replay settles steps in this order. A step gets a new one when it ends. */
   order: number;
   /** `events`: the undo has succeeded, and these are not committed yet. */
-  undo?: UndoRecord & TaskOwner & { events?: readonly EmittedEvent[]; thenEveryMs?: number | undefined };
+  undo?: UndoRecord &
+    TaskOwner & {
+      events?: readonly EmittedEvent[];
+      thenEveryMs?: number | undefined;
+      failure?: ErrorRecord | undefined;
+    };
   /** It has ended, and `run` has not yet continued from it without throwing. */
   isNew?: true;
   output?: SchemaOutput | undefined;
@@ -115,6 +121,8 @@ export interface TaskData {
   readonly step: string;
   /** Identifies the task, so that we cannot mistake it for a task of a run that was deleted or repaired. */
   readonly ref: string;
+  /** For the hooks: the attempts of the step's earlier tasks. */
+  readonly earlier?: number;
   /** For the request to a child: what a cancel needs once the run is gone. */
   readonly child?: ChildAddress | undefined;
 }

@@ -14,6 +14,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
+import { recordIn } from '../../runs/errors.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
 import { plainSizeOf } from '../../runs/plain-json.ts';
 import { idOf, labelOf, type StepName } from '../../runs/run-state.ts';
@@ -282,9 +283,10 @@ export class Run {
   startTask(step: StoredStep, setting: Omit<TaskSetting, 'data'>, child?: ChildAddress): void {
     const ref = this.#nextToken;
     (step.undo ?? step).task = ref;
+    const { attempts: earlier = 0 } = step.undo ?? step;
     const resumes = step.undo === undefined && step.checkpoint !== undefined && { resumes: true };
     this.#tasks.set(taskNameOf(step), {
-      data: { step: idOf(step), ref, ...(child && { child }) },
+      data: { step: idOf(step), ref, ...(earlier > 0 && { earlier }), ...(child && { child }) },
       ...setting,
       ...resumes,
     });
@@ -314,6 +316,7 @@ export class Run {
       error: `the undo of ${labelOf(step)} failed: ${step.undo?.error}${intervalText(thenEveryMs)}`,
       undo: thenEveryMs === undefined ? undefined : { step: idOf(step), thenEveryMs },
       stack: step.undo?.stack,
+      failure: step.undo?.failure,
       rejectsCallers: this.rules.stopsByLetter,
       hasLetter: step.undo?.status === 'stuck',
     });
@@ -352,7 +355,7 @@ export class Run {
     const { stuck } = this.head;
     if (stuck && !this.rules.stopsByLetter) return { error: stuck.error, stack: stuck.stack };
     const [step] = this.held;
-    return step && { error: holdTextOf(step), stack: step.stack, step: step.name };
+    return step && { error: holdTextOf(step), stack: step.stack, step: step.name, failure: recordIn(step) };
   }
 
   get #nextToken(): string {

@@ -10,6 +10,7 @@ import { routeOf } from '../operations/table.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { linkTo, RemoteRuntime } from '../remote/remote-runtime.ts';
 import { type AppHost, type AppOptions, apps, type Definition } from './definition.ts';
+import { guestHooks } from './guest-hooks.ts';
 import { onStopSignal } from './stop-signals.ts';
 
 /** How long a start waits for the worker. The web server should come up without it. */
@@ -100,6 +101,7 @@ class RemoteApp implements AppHost {
     const log = this.#log;
     if (this.#client === null) {
       this.#client = new WorkerClient(linkTo(remote?.url ?? '', { ...remote, connectTimeoutMs, log }), log);
+      this.#client.consumers.guestHooks = guestHooks(this.#options.plugins, log);
       if (signals !== false)
         this.#offSignals = onStopSignal({
           windDown: () => this.#windDown(),

@@ -33,6 +33,7 @@ import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
 import { type AppParts, adjustFor, readHandler, readPlugins } from './app-config.ts';
 import { type AppHost, type AppStartOptions, apps, type Definition } from './definition.ts';
+import { guestHooks } from './guest-hooks.ts';
 import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
 import { compareApps, isProduction, missingIn, outlineOf } from './second-app.ts';
@@ -215,6 +216,7 @@ class SharedApp implements AppHost {
       const place = { joinedAt: succession.dataDir, thread: threadId };
       setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
       const joined = new JoinedRuntime(succession);
+      joined.consumers.guestHooks = guestHooks(definition.options.plugins, succession.log);
       const membership = { joined, succession, inForce, updates: new WeakMap([[definition, Promise.resolve()]]) };
       if (shutdown !== null) {
         logLateCall(membership);

@@ -63,6 +63,7 @@ export class JoinedRuntime extends RemoteRuntime {
     super(succession.link, succession.log);
     this.#succession = succession;
     this.role$ = this.#role.asObservable();
+    this.consumers.ownerHooks = () => this.#runtime?.consumers.ownerHooks();
     succession.onClaim = () => this.#handOver();
   }
 

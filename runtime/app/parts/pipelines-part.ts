@@ -5,7 +5,9 @@ import type { Config, RunningConfig } from '../../events/pipeline/base/config/pi
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { pipelineSeams, type Seams } from '../../events/shared/seams.ts';
 import type { BrokerLags } from '../../events/topics/groups/broker-lags.ts';
+import { AttemptCounts } from '../attempt-counts.ts';
 import type { ContinuousBackup } from '../backup/continuous/continuous-backup.ts';
+import { withCallersTrace } from '../callers-trace.ts';
 import type { PipelineCatalog } from '../catalog/pipeline-catalog.ts';
 import type { LoadedConfig } from '../config/load.ts';
 import { restoreOf, storeDirectoryOf } from '../data-directories.ts';
@@ -93,7 +95,7 @@ export class PipelinesPart implements Part {
 
   publish(topic: string, events: readonly EventInit[]): Promise<void> {
     if (this.running?.hasTopic(topic) === true) return this.running.publish(topic, events);
-    return this.#publishWithoutPipeline(topic, events);
+    return this.#publishWithoutPipeline(topic, withCallersTrace(events));
   }
 
   async #publishWithoutPipeline(topic: string, events: readonly EventInit[]): Promise<void> {
@@ -189,10 +191,14 @@ export class PipelinesPart implements Part {
 
   #show(pipelines: Pipelines): void {
     const { ensemble, eventLog, backup } = this.#uses;
+    const { adminPort, metricsPort } = this.#uses.role.config.ensemble;
+    const attempts = adminPort === null && metricsPort === null ? null : new AttemptCounts();
+    pipelines.hooks.meter = attempts;
     this.running = pipelines;
     if (this.#hasReaders !== null) pipelines.windDown(this.#hasReaders);
     ensemble.servers.describePipelines(() => ({
       ...pipelines.status(),
+      attempts: attempts?.report(),
       storeDisk: eventLog.storeDisk() ?? undefined,
       brokerLags: this.#brokerLags?.report() ?? [],
       ...(eventLog.current && { eventLog: eventLog.current.report() }),

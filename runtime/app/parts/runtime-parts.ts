@@ -73,6 +73,7 @@ export class RuntimeParts {
     this.pipelines = new PipelinesPart(context, this);
     this.ports = new PortsPart(context, this);
     this.ports.add(page);
+    this.consumers.ownerHooks = () => (this.role.runsPipelines ? this.pipelines.running?.hooks : undefined);
     this.#inOrder = [
       this.ensemble,
       this.role,

@@ -41,6 +41,7 @@ import { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
+import { withCallersTrace } from '../callers-trace.ts';
 import { CoordinatedOperations, LazyCoordinator } from '../coordination/coordinated-operations.ts';
 import type { ConfiguredPipelines, Coordinator } from '../coordination/coordinator.ts';
 import { jsonWarnings } from '../json-warnings.ts';
@@ -172,11 +173,16 @@ export class RemoteRuntime extends CoordinatedOperations {
 
   async #store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
     const writing = writeEvents(topic, events);
-    const written = writing instanceof Promise ? await writing : writing;
+    const written = this.#traced(writing instanceof Promise ? await writing : writing);
     await this.#subscribed;
     const name = topicName(topic);
     this.#warnOfJson(name, written);
     return await this.#batches.publish(name, this.#link.isJoined ? identified(written) : written);
+  }
+
+  /** In the process that runs the pipelines, the hook `publishing` does this. */
+  #traced(events: readonly EventInit[]): readonly EventInit[] {
+    return this.consumers.ownerHooks() === undefined ? withCallersTrace(events) : events;
   }
 
   /**
@@ -191,7 +197,8 @@ export class RemoteRuntime extends CoordinatedOperations {
     const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
     checkTimeout(timeoutMs);
     const limits = { calledMs: monotonicMs(), timeoutMs, signal, after: this.#subscribed };
-    const written = await writeEvent(topic, event);
+    const checked = await writeEvent(topic, event);
+    const [written = checked] = this.#traced([checked]);
     // Such a request is repeated for the next process, which must not handle it again.
     const repeats = this.#link.isJoined || options.onDuplicate === 'reply';
     const once =

@@ -427,6 +427,7 @@ export class TestTopology extends CoordinatedOperations {
       void source.ended.then(() => life.unsubscribe());
       return source;
     };
+    this.#consumers.ownerHooks = () => pipelines.hooks;
     const warn = (text: string, stack?: string): void => record.log.warn(text, stack);
     checkConsume(options, work);
     const tracked: ConsumeWork<Topic, Batch, Promise<Awaited<Result>>> = (events, context) =>

@@ -25,7 +25,7 @@ import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
-import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
+import type { HookTable, PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
@@ -177,6 +177,11 @@ export class Pipelines {
       topics: services.topics.all().map(topicStatusOf),
       ...services.memory.status,
     };
+  }
+
+  /** @internal */
+  get hooks(): HookTable {
+    return this.#running.loader.hooks;
   }
 
   /**

@@ -13,8 +13,8 @@ import { timeoutFailure } from '../../../core/events/results/failure.ts';
 import { ATTEMPT_KINDS, type AttemptKind, graceMsOf } from '../../../core/events/scheduling/attempt-kinds.ts';
 import type { StartTimer } from './seams.ts';
 
-/** Runs a call inside the contexts of the hook `callContext`. @param values  one for each module */
-export type EnterContexts = <Result>(values: readonly unknown[], call: () => Result) => Result;
+/** Runs a call inside the plugins' contexts. @param values  one for each module, beginning with the module at index `from` */
+export type EnterContexts = <Result>(values: readonly unknown[], call: () => Result, from?: number) => Result;
 
 export type Ending<Value> =
   | { readonly type: 'returned'; readonly value: Value }

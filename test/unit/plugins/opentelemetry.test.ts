@@ -94,6 +94,7 @@ telemetry('each failed attempt is a span with its error', async () => {
   for (const span of [first, second]) {
     assert.equal(nameAndParent(span), ['process in', sent?.spanContext().spanId]);
     assert.is(span?.status.code, SpanStatusCode.ERROR);
+    assert.match(String(span?.events[0]?.attributes?.['exception.stacktrace']), /^Error: no good\n +at .*handle/);
   }
   assert.match(second?.status.message ?? '', /no good/);
 });
@@ -107,7 +108,9 @@ telemetry('metrics count what was sent, handled and given up', async () => {
     .flatMap(({ descriptor, dataPoints }) =>
       dataPoints.map(({ attributes, value }) => {
         const count = typeof value === 'number' ? value : 'count' in value ? value.count : null;
-        return `${descriptor.name} ${attributes['messaging.destination.name']} ${attributes['error.type'] ?? ''} ${count}`;
+        const place = attributes['messaging.destination.name'] ?? attributes['threadkeeper.pipeline'];
+        const outcome = attributes['error.type'] ?? attributes['threadkeeper.outcome'] ?? '';
+        return `${descriptor.name} ${place} ${outcome} ${count}`;
       }),
     );
   assert.equal(found?.toSorted(), [
@@ -118,6 +121,10 @@ telemetry('metrics count what was sent, handled and given up', async () => {
     'messaging.process.duration in  1',
     'messaging.process.duration in dead_letter 1',
     'messaging.process.duration out  1',
+    'threadkeeper.attempt.duration in done 1',
+    'threadkeeper.attempt.duration in failed 1',
+    'threadkeeper.attempt.duration in retry 1',
+    'threadkeeper.attempt.duration out done 1',
   ]);
 });
 

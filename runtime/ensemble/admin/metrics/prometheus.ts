@@ -3,7 +3,7 @@
  * our own, with times in seconds and sizes in bytes.
  *
  *     # HELP name text        \ and line ends escaped
- *     # TYPE name counter | gauge | summary
+ *     # TYPE name counter | gauge | summary | histogram
  *     name{label="value",…} number
  */
 
@@ -12,7 +12,16 @@ import type { Summary } from '../../../../core/ensemble/server/summary.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
 import { type ReplicaView, serverState } from '../replica-view.ts';
 import { readVersion } from '../server-version.ts';
-import type { BackupStatus, DiskStatus, EventLogReport, PipelinesReport, RuntimeReport } from './runtime-report.ts';
+import {
+  type AttemptsReport,
+  type BackupStatus,
+  BUCKETS_MS,
+  type DiskStatus,
+  type EventLogReport,
+  type Histogram,
+  type PipelinesReport,
+  type RuntimeReport,
+} from './runtime-report.ts';
 import { METRICS, type Metric } from './zookeeper-metrics.ts';
 
 export const PROMETHEUS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
@@ -34,7 +43,7 @@ interface Sample {
 export interface Family {
   readonly name: string;
   readonly help: string;
-  readonly type: 'counter' | 'gauge' | 'summary';
+  readonly type: 'counter' | 'gauge' | 'summary' | 'histogram';
   readonly samples: readonly Sample[];
 }
 
@@ -356,7 +365,12 @@ function* familiesOf<Item>(
   }
 }
 
-function* runtimeFamilies({ replicas, pipelines, topics }: RuntimeReport): Generator<Family, void, undefined> {
+function* runtimeFamilies({
+  replicas,
+  pipelines,
+  topics,
+  attempts,
+}: RuntimeReport): Generator<Family, void, undefined> {
   yield* familiesOf(REPLICAS, replicas, ({ id }) => ({ replica: String(id) }));
   yield* familiesOf(PIPELINES, pipelines, ({ name, topic }) => ({ pipeline: name, topic }));
   yield gauge(
@@ -375,6 +389,49 @@ function* runtimeFamilies({ replicas, pipelines, topics }: RuntimeReport): Gener
     ),
   );
   yield* familiesOf(TOPICS, topics, ({ name }) => ({ topic: name }));
+  if (attempts !== undefined) yield* attemptFamilies(attempts);
+}
+
+function* attemptFamilies({ kinds, runs }: AttemptsReport): Generator<Family, void, undefined> {
+  yield counter(
+    'threadkeeper_attempts_total',
+    'Calls of handlers, jobs, steps and consumers that have ended',
+    kinds.flatMap(({ pipeline, kind, outcomes }) =>
+      Object.entries(outcomes).map(([outcome, value]) => ({ labels: { pipeline, kind, outcome }, value })),
+    ),
+  );
+  yield {
+    name: 'threadkeeper_attempt_duration_seconds',
+    help: 'Duration of attempts',
+    type: 'histogram',
+    samples: kinds.flatMap(({ pipeline, kind, durations }) => histogramSamples(durations, { pipeline, kind })),
+  };
+  yield {
+    name: 'threadkeeper_attempt_wait_seconds',
+    help: 'Time from when work was due until its first attempt',
+    type: 'histogram',
+    samples: kinds.flatMap(({ pipeline, kind, waits }) => histogramSamples(waits, { pipeline, kind })),
+  };
+  yield counter(
+    'threadkeeper_runs_ended_total',
+    'Jobs and runs of workflows that have ended',
+    runs.flatMap(({ pipeline, statuses }) =>
+      Object.entries(statuses).map(([status, value]) => ({ labels: { pipeline, status }, value })),
+    ),
+  );
+}
+
+function histogramSamples({ counts, sumMs }: Histogram, labels: Labels): Sample[] {
+  let count = 0;
+  const buckets = BUCKETS_MS.map((ms, at) => {
+    count += counts[at] ?? 0;
+    return { suffix: '_bucket', labels: { ...labels, le: formatNumber(ms / MS_PER_SECOND) }, value: count };
+  });
+  return [
+    ...buckets,
+    { suffix: '_sum', labels, value: sumMs / MS_PER_SECOND },
+    { suffix: '_count', labels, value: count },
+  ];
 }
 
 export function* eventLogFamilies(report: EventLogReport, brokerLags: Lags = []): Generator<Family, void, undefined> {

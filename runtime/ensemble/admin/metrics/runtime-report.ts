@@ -75,6 +75,28 @@ export interface RuntimeReport {
   readonly storeDisk?: DiskStatus | undefined;
   /** Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;
+  readonly attempts?: AttemptsReport | undefined;
+}
+
+/** Counts since the start of the process. For a consumer, `pipeline` is its group. */
+export interface AttemptsReport {
+  readonly kinds: readonly {
+    readonly pipeline: string;
+    readonly kind: string;
+    readonly outcomes: Readonly<Record<string, number>>;
+    readonly durations: Histogram;
+    readonly waits: Histogram;
+  }[];
+  readonly runs: readonly { readonly pipeline: string; readonly statuses: Readonly<Record<string, number>> }[];
+}
+
+/** The upper bounds of a histogram's buckets, from an instant handler to a job of an hour. */
+export const BUCKETS_MS = [1, 5, 25, 100, 250, 1000, 2500, 10_000, 30_000, 120_000, 600_000, 3_600_000, Infinity];
+
+export interface Histogram {
+  /** For each of `BUCKETS_MS`: the values that fit into no smaller bucket. */
+  readonly counts: number[];
+  sumMs: number;
 }
 
 /** The disk of the data directory. */
@@ -115,7 +137,7 @@ export interface BackupStatus {
 /** The pipelines' part of the report. Empty while no pipeline runs. */
 export type PipelinesReport = Pick<
   RuntimeReport,
-  'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'storeDisk' | 'backup'
+  'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'storeDisk' | 'backup' | 'attempts'
 >;
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });

@@ -14,6 +14,7 @@
  */
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { type Failure, FencedError, failureOf } from '../../../../core/events/results/failure.ts';
@@ -33,6 +34,7 @@ import {
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import { tenantOf } from '../../../../core/events/tenants/lane.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import { RetryLog } from '../../shared/retry-log.ts';
@@ -53,6 +55,7 @@ import {
 import type { EventSuspects } from './crashes/event-suspects.ts';
 import { letterOf } from './dead-letters/dead-letters.ts';
 import type { Duplicates } from './duplicates.ts';
+import { EventReports } from './event-reports.ts';
 import type { TimelineWriter } from './timeline-writer.ts';
 
 const NOTHING = Object.freeze({});
@@ -117,6 +120,9 @@ interface ExecutorOptions {
   };
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
+  /** For the reports of attempts. */
+  readonly hooks: HookTable;
+  readonly view?: StateView | undefined;
   readonly seams: Seams;
   /** Something has ended or become free, outside a call from the sink. */
   readonly onChange: () => void;
@@ -135,6 +141,7 @@ export class Executor implements RunSource, CommitListener {
   readonly #scheduler: Scheduler;
   readonly #causes: CauseLog;
   readonly #retries: RetryLog;
+  readonly #reports: EventReports | undefined;
   /** Events whose current attempt the hook `handling` has seen. */
   readonly #announced = new WeakSet<PendingEvent>();
   /** Events that the hook has yet to see; null if it has no taps. */
@@ -149,6 +156,8 @@ export class Executor implements RunSource, CommitListener {
     this.#scheduler = options.scheduler;
     this.#causes = new CauseLog(options.seams.log);
     this.#retries = new RetryLog(options.seams.log);
+    this.#reports = options.runner.watch && new EventReports(options);
+    if (this.#reports) options.runner.watch?.(this.#reports);
     this.#now = instantOf(options.seams.clock);
     this.activeMs = this.#now.elapsedMs;
   }
@@ -396,6 +405,7 @@ export class Executor implements RunSource, CommitListener {
       if (hasNote || !this.#scheduler.isPlain(event))
         this.#commit({ type: 'handled', events: [event], result: NOTHING, record: undefined });
       else {
+        this.#reports?.end(event, 'done');
         settled.push(event.delivery);
         this.#scheduler.finish(event);
       }
@@ -428,6 +438,7 @@ export class Executor implements RunSource, CommitListener {
     for (const commit of commits) {
       this.#count(commit);
       for (const event of commit.events) {
+        this.#reports?.end(event, 'done');
         if (commit.type === 'handled' && event.kind.callsHandler) handled.push(event.delivery);
         this.#scheduler.finish(event);
       }
@@ -516,6 +527,7 @@ export class Executor implements RunSource, CommitListener {
     );
     if (next.type === 'retry') return this.#retry(event, next, failure, now);
 
+    this.#reports?.end(event, 'failed', failure);
     const letter = this.#letterOf(event, failure, by);
     if (next.type === 'park' || next.type === 'stop') return this.#park(event, next.type, letter);
     const givenUp = { ...givenUpBy(next.type, letter, failure.message), thrown };
@@ -524,6 +536,7 @@ export class Executor implements RunSource, CommitListener {
 
   /** A long backoff moves the key's events to the index, with the attempt, so it survives a restart. */
   #retry(event: PendingEvent, retry: Retry, failure: Failure, now: Instant): void {
+    this.#reports?.end(event, failure.usesAttempt === false ? 'wait' : 'retry', failure);
     if (retry.isCounted) this.counts.retried += 1;
     this.#retries.onRetry(`event ${JSON.stringify(event.delivery.event.id)}`, failure, retry);
     this.#scheduler.retry(event, retry, now, failure.message);
@@ -531,6 +544,7 @@ export class Executor implements RunSource, CommitListener {
 
   /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */
   #onFenced(events: readonly PendingEvent[]): void {
+    for (const event of events) this.#reports?.end(event, 'aborted');
     const [only] = events;
     // The index and the timers deliver nothing again, so theirs stay until the partition is dropped.
     if (only !== undefined && events.length === 1 && (only.hasCredit || only.status === 'revoked')) {
@@ -578,6 +592,7 @@ export class Executor implements RunSource, CommitListener {
     const more = failure.message === message ? '' : `; then onFailure failed: ${failure.message}`;
     const cause = { ...letter.cause, message: letter.cause.message + more };
     for (const event of events) {
+      this.#reports?.end(event, 'failed', failure);
       this.#causes.warn('onFailure failed, and is not called again', this.#letterOf(event, failure).cause);
       if (event.isDiscarded) this.#scheduler.putBack(event);
       else this.#giveUp(event, { ...givenUp, letter: { ...letter, cause } });
@@ -662,7 +677,10 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #putBack(events: readonly PendingEvent[]): void {
-    for (const event of events) this.#scheduler.putBack(event);
+    for (const event of events) {
+      this.#reports?.end(event, 'aborted');
+      this.#scheduler.putBack(event);
+    }
   }
 
   /** Keeps their keys from starting anything. @returns a function that ends this */

@@ -33,6 +33,7 @@ import {
   STOP_TIMEOUT_MS,
   UNACKED_MAX,
 } from './consumer-options.ts';
+import { ConsumerReports } from './consumer-reports.ts';
 import type { DeliverySource, HoldUp } from './delivery-source.ts';
 import { type OpenConsumer, type OpenConsumers, settlesWithin } from './open-consumers.ts';
 import { describeEvents, holdUpBy } from './stuck-groups.ts';
@@ -185,13 +186,14 @@ class Calls {
   readonly #plan: Plan;
   readonly #emit: (result: unknown) => void;
   readonly #acks: Acks;
+  readonly #reports: ConsumerReports;
   readonly #queue: WorkQueue<Delivery>;
   readonly #running = new Set<Call>();
   readonly #caller: Caller<readonly Delivery[], void> = {
     kind: 'consume',
     timeoutMs: STALL_MS,
     startTimer: warningTimer,
-    call: (call) => this.#work(call),
+    call: (call) => this.#reports.around(call, () => this.#work(call)),
     onTimeout: (call, afterMs) => this.#onSlow(call, afterMs),
     onEnd: (call, ending) => void this.#onEnd(call, ending),
   };
@@ -214,6 +216,7 @@ class Calls {
     this.#host = host;
     this.#plan = plan;
     this.#emit = emit;
+    this.#reports = new ConsumerReports({ ...host, group: plan.options.group, hooks: () => host.consumers.hooks() });
     this.#acks = new Acks(source, host.warn);
     this.#queue = new WorkQueue(plan.options.batch ?? { max: 1, ms: 0 });
   }

@@ -1,5 +1,7 @@
 /** The consumers of one runtime, so that its stop can wait for the events that they are working on. */
 
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+
 export interface OpenConsumer {
   /** Whether it belongs to a `consume`, whose work may call the runtime. */
   readonly isWork: boolean;
@@ -14,6 +16,15 @@ export class OpenConsumers {
   readonly all = new Set<OpenConsumer>();
   /** Once it is set, no `consume` begins. */
   isEnding = false;
+  /** The hooks of this process's pipelines, while it runs them. */
+  ownerHooks: () => HookTable | undefined = () => undefined;
+  /** Loads an app's plugins, for a process that runs no pipelines. */
+  guestHooks: (() => HookTable | Promise<HookTable>) | undefined;
+
+  /** The hooks that see the consumers' attempts. */
+  hooks(): HookTable | Promise<HookTable> | undefined {
+    return this.ownerHooks() ?? this.guestHooks?.();
+  }
 
   add(consumer: OpenConsumer, ended: Promise<unknown>): void {
     this.all.add(consumer);

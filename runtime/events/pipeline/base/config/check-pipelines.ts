@@ -8,6 +8,7 @@
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../../core/events/plan/config-shape.ts';
 import { deadLetterTopicOf } from '../../../../../core/events/topics/names.ts';
+import type { AttemptInfo } from '../../../../../core/hooks/attempts.ts';
 import type { KeyDeclarations } from '../../../../../core/hooks/key-access.ts';
 import type { Operator } from '../../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../../core/hooks/plugin-hooks.ts';
@@ -16,9 +17,9 @@ import { ConfigError, type ConfigProblem, PluginError } from '../../../../../cor
 import { nearestName } from '../../../../../core/kit/nearest-name.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
+import { loadCallContexts } from '../../../shared/call-contexts.ts';
 import { namedLog } from '../../../shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../shared/seams.ts';
-import { loadCallContexts } from '../handler/call-contexts.ts';
 import { poolHost } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import { InlineHost } from '../handler/inline-host.ts';
@@ -375,17 +376,31 @@ async function checkHandler(
   };
   const open = async (context: StepContext): Promise<HandlerRunner> => {
     const contexts = loader.hooks.callContexts();
+    const attemptContexts = facts.hasTasks ? loader.hooks.attemptContexts() : [];
+    const thread = threads > 0 ? 'handler' : 'main';
+    const attemptContextsOf = (attempt: AttemptInfo) =>
+      attemptContexts.map(({ valueFor }) => valueFor(attempt, thread));
     const contextsOf =
       contexts.length === 0
         ? undefined
-        : (event: CloudEvent) => contexts.map(({ valueFor }) => valueFor(event, threads > 0 ? 'handler' : 'main'));
+        : (event: CloudEvent) => contexts.map(({ valueFor }) => valueFor(event, thread));
     const host = await openHost(
       context,
-      contexts.map(({ module }) => module),
+      [...contexts, ...attemptContexts].map(({ module }) => module),
     );
     const log = namedLog(context.log, `handler ${name}`);
     const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
-    return new SlotRunner({ ...config, ...facts, ...inline, startOn, host, log, contextsOf, startTimer });
+    return new SlotRunner({
+      ...config,
+      ...facts,
+      ...inline,
+      startOn,
+      host,
+      log,
+      contextsOf,
+      attemptContextsOf,
+      startTimer,
+    });
   };
   const { view, keepHandledMs, schedules } = recipe;
   return { name, plugin, config, pool, warnings, ...facts, view, keepHandledMs, startOn, schedules, open };

@@ -16,6 +16,7 @@ import {
 } from '../../../../../core/events/results/handler-result.ts';
 import { isDiscard } from '../../../../../core/events/results/redrive.ts';
 import { refusal, repliesToDropped, replyAddress } from '../../../../../core/events/results/reply.ts';
+import { errorFrom } from '../../../../../core/events/results/task-changes.ts';
 import type { GivenUp } from '../../../../../core/events/scheduling/poison.ts';
 import {
   isFiring,
@@ -30,7 +31,7 @@ import {
 } from '../../../../../core/events/state/key-record.ts';
 import { isSet, type StateChange, unlessConflict } from '../../../../../core/events/state/set-state.ts';
 import { lineageOf, withPriority, withTrace } from '../../../../../core/events/tasks/lineage.ts';
-import type { EndedTask } from '../../../../../core/events/tasks/task-record.ts';
+import type { EndedTask, PlainError } from '../../../../../core/events/tasks/task-record.ts';
 import type { KeyAccess, KeyDeclarations, TaskAccess } from '../../../../../core/hooks/key-access.ts';
 import type { Clock, Handling, PluginLog, TaskHandler, Timer } from '../../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../../core/hooks/topic-definition.ts';
@@ -63,13 +64,14 @@ export interface LoadedHandler {
 /** What `onFailure` needs to know of a failure. */
 interface LastFailure extends Pick<GivenUp, 'fate' | 'message'> {
   readonly stack: string | undefined;
+  readonly thrown: PlainError | undefined;
 }
 
 type Call = Handling & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
 
 /** The delivery that calls `onFailure`. */
-export function failedDelivery(delivery: Delivery, { fate, message, letter }: GivenUp): Delivery {
-  const lastFailure: LastFailure = { fate, message, stack: letter.cause.stack };
+export function failedDelivery(delivery: Delivery, { fate, message, letter, thrown }: GivenUp): Delivery {
+  const lastFailure: LastFailure = { fate, message, stack: letter.cause.stack, thrown: thrown?.error };
   return Object.assign({ lastFailure }, delivery);
 }
 
@@ -200,8 +202,8 @@ const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
 function callMethod(handler: TaskHandler, handling: Call, timer: Timer | null): unknown {
   const { event, lastFailure, ended } = handling;
   if (lastFailure !== undefined) {
-    const { message, stack = message } = lastFailure;
-    const error = Object.assign(new Error(message), { stack });
+    const { message, stack = message, thrown } = lastFailure;
+    const error = Object.assign(thrown ? errorFrom(thrown) : new Error(message), { stack });
     return handler.onFailure?.(
       timer === null ? { event, error, ...(ended && { task: outcomeOf(ended) }) } : { timer, error },
       handling,

@@ -9,6 +9,7 @@ import type { KeyMatcher } from '../../../../../core/events/envelope/key-selecti
 import type { HandlingLimits } from '../../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import type { EndedTask } from '../../../../../core/events/tasks/task-record.ts';
+import type { WatchedCall } from './call-watch.ts';
 import type { MainServices } from './main-calls.ts';
 import type { DoneOutcome, Outcome } from './outcome.ts';
 import type { SentTasks } from './sent-tasks.ts';
@@ -33,6 +34,8 @@ export interface HandlerRunner {
   ready(): Promise<void>;
   /** Sets the one listener. It is also called without outcomes when a slot has become free, and never from within `feed`. */
   listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void;
+  /** Sets who hears of the handler's calls. Operators make no attempts, and lack it. */
+  watch?(watcher: CallWatcher): void;
   /** Takes as many events as it has room for. */
   feed(source: RunSource): void;
   /** Running calls continue. Nothing starts while they exceed the new limits. */
@@ -48,6 +51,12 @@ export interface HandlerRunner {
   readonly entryKeyFinders?: EntryKeyFinders;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
+}
+
+export interface CallWatcher {
+  readonly isOn: boolean;
+  /** Comes before the event's outcome. */
+  onCalled(event: PendingEvent, call: WatchedCall): void;
 }
 
 export interface RunnerLimits {

@@ -23,12 +23,12 @@ import { noteLargeGarbage } from '../../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import type { EnterContexts } from '../../../shared/attempt.ts';
+import { loadCallContexts } from '../../../shared/call-contexts.ts';
 import { CauseLog, logPluginErrors } from '../../../shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import type { PluginSource } from '../plugins/plugin-code.ts';
 import { PluginLoader } from '../plugins/plugin-loader.ts';
-import { loadCallContexts } from './call-contexts.ts';
 import { type LoadedHandler, unitOf } from './call-handler.ts';
 import { unflatten } from './flat-deliveries.ts';
 import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
@@ -48,7 +48,7 @@ export interface HandlerOrigin {
   readonly pipelineNames?: readonly string[] | undefined;
   readonly topic: string;
   readonly directory: string;
-  /** The modules of the hook `callContext`. */
+  /** The modules of the hook `callContext`, then those of `attemptContext`. */
   readonly contextModules?: readonly string[];
 }
 

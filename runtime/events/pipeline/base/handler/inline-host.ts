@@ -40,7 +40,7 @@ export class InlineHost implements HandlerHost {
 
   /** @throws TypeError as `unitOf` */
   start(table: SharedTable, { onLoaded, onReport }: ThreadEvents): HandlerThread {
-    this.#slots = new Slots({ ...this.#options, table, report: onReport, copy: copyForHandler });
+    this.#slots = new Slots({ ...this.#options, table, report: onReport, copy: copyForHandler, isInline: true });
     onLoaded(this.#slots.unit);
     return { post: (message) => this.#post(message), close: () => this.#closeHandler(), end: () => {} };
   }

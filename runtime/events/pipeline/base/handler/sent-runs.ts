@@ -109,14 +109,22 @@ export class SentRuns {
     return run === null || run === undefined ? [] : this.#take(row, run, run.events.length);
   }
 
-  read(entries: readonly SlotEntry[], unit: 'event' | 'batch'): Outcome[] {
+  /** @param onEntry  gets each event that an entry is about, with that entry's index */
+  read(
+    entries: readonly SlotEntry[],
+    unit: 'event' | 'batch',
+    onEntry?: (event: PendingEvent, at: number) => void,
+  ): Outcome[] {
     const outcomes: Outcome[] = [];
     let plain: PendingEvent[] | null = null;
+    let at = -1;
     for (const entry of entries) {
+      at += 1;
       const row = typeof entry === 'number' ? entry : entry.row;
       const run = this.#runs[row];
       if (run === null || run === undefined) continue;
       const count = unit === 'batch' ? run.events.length : 1;
+      if (onEntry) for (const event of run.events.slice(run.back, run.back + count)) onEntry(event, at);
       if (typeof entry !== 'number') {
         plain = null;
         this.#readEntry(entry, { run, count }, outcomes);

@@ -4,7 +4,9 @@ import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts
 import type { HandlingLimits } from '../../../../../core/events/scheduling/handling-limits.ts';
 import { type AttemptEnd, attemptFailure, isSuspect } from '../../../../../core/events/scheduling/task-retry.ts';
 import type { StoredTask } from '../../../../../core/events/tasks/task-record.ts';
+import type { AttemptInfo } from '../../../../../core/hooks/attempts.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
+import type { CallNotes } from './call-watch.ts';
 import { isAfter, type SharedTable } from './shared-table.ts';
 import type { StartTask, TaskCommand, TaskMessage } from './task-calls.ts';
 
@@ -31,6 +33,7 @@ interface SentTasksOptions {
   /** The thread for a task of the key; null if none takes it now. */
   readonly placeOf: (key: string, record: string | null) => TaskPlace | null;
   readonly contextsOf: ((event: CloudEvent) => readonly unknown[]) | undefined;
+  readonly attemptContextsOf?: ((attempt: AttemptInfo) => readonly unknown[]) | undefined;
   /** Ends a call that has not reached its thread. */
   readonly onUnsent: (callId: number, end: AttemptEnd) => void;
 }
@@ -63,7 +66,9 @@ interface ThreadCalls {
 
 export class SentTasks {
   readonly options: SentTasksOptions;
-  onEnd: (callId: number, end: AttemptEnd) => void = () => {};
+  onEnd: (callId: number, end: AttemptEnd, notes?: CallNotes) => void = () => {};
+  /** A thread takes the call. @returns null unless its attempt is watched */
+  onStart: (callId: number, task: StoredTask) => AttemptInfo | null = () => null;
   /** Whether no later result has changed the key's record, committed or not. */
   isLatest: (key: string, record: string | null) => boolean = () => false;
   readonly #calls = new Map<number, SentCall>();
@@ -90,6 +95,8 @@ export class SentTasks {
     const task = { id, name, key, attempt, data, timeoutMs };
     // `#place` copies it with its ticket. A copy that adds no field keeps its shape, which is cheaper.
     const message = { type, callId, task, record, resumed, hasWritten, contexts: contextsOf?.(event()), ticket: 0 };
+    const watched = this.onStart(callId, given.task);
+    if (watched !== null) Object.assign(message, { attemptContexts: this.options.attemptContextsOf?.(watched) ?? [] });
     const call = { message, isSuspect: isSuspect(given.task), place: null, ticket: 0, isAborted: false };
     this.#calls.set(callId, call);
     this.#place(call, place);
@@ -197,13 +204,13 @@ export class SentTasks {
     }
   }
 
-  end(callId: number, end: AttemptEnd): void {
+  end(callId: number, end: AttemptEnd, notes?: CallNotes): void {
     const call = this.#calls.get(callId);
     if (call === undefined) return;
     this.#calls.delete(callId);
     this.#recalled.delete(call);
     this.#unplace(call);
-    this.onEnd(callId, end);
+    this.onEnd(callId, end, notes);
   }
 
   /** The longest timeout among the tasks that may be blocking the thread. Infinity: the handler's applies. */

@@ -14,6 +14,7 @@
 import type { Delivery, EmittedEvent, HandlerResult } from '../../../../../core/events/contracts.ts';
 import type { PackedRecords } from '../../../../../core/events/envelope/carried-record.ts';
 import type { Failure } from '../../../../../core/events/results/failure.ts';
+import type { WatchedCalls } from './call-watch.ts';
 import type { FlatDeliveries } from './flat-deliveries.ts';
 import type { MainRequest, MainResponse } from './main-calls.ts';
 import type { TaskMessage } from './task-calls.ts';
@@ -28,6 +29,8 @@ export interface RunsMessage {
   readonly records: (string | null)[];
   /** For each delivery: its values of the hook `callContext`. Absent: no plugin taps it. */
   contexts?: (readonly unknown[])[];
+  /** The thread should report its calls as `watched`. */
+  isWatched?: true;
   /** Between threads: the Kafka records that the events carry. */
   readonly carried?: PackedRecords;
   /** Between threads: takes the place of `deliveries`, unless it is null. */
@@ -62,6 +65,7 @@ export type SlotEntry =
 export interface SlotReport {
   readonly entries: readonly SlotEntry[];
   readonly requests?: readonly MainRequest[] | undefined;
+  watched?: WatchedCalls;
   readonly calls: number;
   readonly totalMs: number;
   readonly waitedMs: number;

@@ -17,10 +17,12 @@ import {
   NO_LIMITS,
 } from '../../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
+import type { AttemptInfo } from '../../../../../core/hooks/attempts.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { asError } from '../../../../../core/kit/errors.ts';
 import { type StartTimer, systemTimer } from '../../../shared/seams.ts';
-import type { HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from './handler-runner.ts';
+import { callAt, type WatchedCalls } from './call-watch.ts';
+import type { CallWatcher, HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from './handler-runner.ts';
 import { KeyThreads } from './key-threads.ts';
 import { MainServices } from './main-calls.ts';
 import type { Outcome } from './outcome.ts';
@@ -89,6 +91,8 @@ export interface SlotRunnerOptions {
   readonly log: PluginLog;
   /** An event's values of the hook `callContext`. Absent: no plugin taps it. */
   readonly contextsOf?: ((event: CloudEvent) => readonly unknown[]) | undefined;
+  /** A task's values of the hook `attemptContext`. */
+  readonly attemptContextsOf?: (attempt: AttemptInfo) => readonly unknown[];
 }
 
 interface Worker {
@@ -110,6 +114,7 @@ export class SlotRunner implements HandlerRunner {
   readonly #keyThreads: KeyThreads<Worker> | undefined;
   readonly #totals = { calls: 0, totalMs: 0, waitedMs: 0, restarts: 0 };
   readonly #warned = new Set<string>();
+  #watcher: CallWatcher | null = null;
   #meanMs: number | null = null;
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
   #ready: Promise<void> | null = null;
@@ -130,8 +135,8 @@ export class SlotRunner implements HandlerRunner {
     }));
     if (options.hasTasks !== true) return;
     const { limits, contextsOf, threads, concurrency, host, startTimer } = options;
-    const onEnd: SentTasks['onEnd'] = (callId, end) => {
-      this.tasks?.end(callId, end);
+    const onEnd: SentTasks['onEnd'] = (callId, end, notes) => {
+      this.tasks?.end(callId, end, notes);
       this.#tellOfTaskEnds();
     };
     this.tasks = new SentTasks({
@@ -140,9 +145,10 @@ export class SlotRunner implements HandlerRunner {
       isInline: host.isInline === true,
       placeOf: (key, record) => this.#placeOf(key, record),
       contextsOf,
+      attemptContextsOf: options.attemptContextsOf,
       onUnsent: onEnd,
     });
-    this.main.serve(TASK_ENDED, ({ callId, end }) => onEnd(callId, end));
+    this.main.serve(TASK_ENDED, ({ callId, end, notes }) => onEnd(callId, end, notes));
     if (threads === 1) return;
     this.#keyThreads = new KeyThreads({
       workers: this.#workers,
@@ -180,6 +186,10 @@ export class SlotRunner implements HandlerRunner {
 
   listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void {
     this.#onOutcomes = onOutcomes;
+  }
+
+  watch(watcher: CallWatcher): void {
+    this.#watcher = watcher;
   }
 
   feed(source: RunSource): void {
@@ -398,6 +408,7 @@ export class SlotRunner implements HandlerRunner {
     try {
       const message = sent.messageOf(rows, { state: hasState });
       if (contextsOf !== undefined) message.contexts = message.deliveries.map(({ event }) => contextsOf(event));
+      if (this.#watcher?.isOn) message.isWatched = true;
       thread?.post(message);
       return null;
     } catch (error) {
@@ -405,7 +416,7 @@ export class SlotRunner implements HandlerRunner {
     }
   }
 
-  #onReport(worker: Worker, { entries, requests, calls, totalMs, waitedMs, warnings }: SlotReport): void {
+  #onReport(worker: Worker, { entries, requests, calls, totalMs, waitedMs, warnings, watched }: SlotReport): void {
     if (warnings !== undefined) this.#warnOnce(warnings);
     this.#totals.calls += calls;
     this.#totals.totalMs += totalMs;
@@ -416,7 +427,7 @@ export class SlotRunner implements HandlerRunner {
     }
     const { thread } = worker;
     if (entries.length > 0) {
-      const outcomes = worker.sent.read(entries, this.unit);
+      const outcomes = worker.sent.read(entries, this.unit, watched && this.#tellWatcher.bind(this, watched));
       this.#keyThreads?.onOutcomes(worker, outcomes);
       this.#tell(outcomes);
     }
@@ -425,6 +436,11 @@ export class SlotRunner implements HandlerRunner {
       if (request.id !== 0) void responding.then((response) => thread?.post(response));
     }
     this.#retire(worker);
+  }
+
+  #tellWatcher(calls: WatchedCalls, event: PendingEvent, entry: number): void {
+    const call = callAt(calls, entry);
+    if (call !== undefined) this.#watcher?.onCalled(event, call);
   }
 
   /** Logs each kind of warning once, although every thread reports it. */

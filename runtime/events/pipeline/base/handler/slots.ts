@@ -8,14 +8,16 @@
 
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
-import { failureOf, timeoutFailure } from '../../../../../core/events/results/failure.ts';
+import { type Failure, failureOf, timeoutFailure } from '../../../../../core/events/results/failure.ts';
 import type { CheckedResult, WarnOnce } from '../../../../../core/events/results/handler-result.ts';
+import { plainErrorOf } from '../../../../../core/events/results/task-changes.ts';
 import { Fifo } from '../../../../../core/kit/fifo.ts';
 import { TransientMap } from '../../../../../core/kit/transient-map.ts';
 import { preciseMs } from '../../../../kit/clock.ts';
 import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../shared/attempt.ts';
 import { type StartTimer, systemClock } from '../../../shared/seams.ts';
 import { callBatch, callEvent, handlingOf, type LoadedHandler, unitOf } from './call-handler.ts';
+import { CallWatch, type WatchedCalls } from './call-watch.ts';
 import { MainCaller } from './main-calls.ts';
 import type { RunsMessage, SharedTable, SlotEntry, SlotMessage, SlotReport } from './shared-table.ts';
 import { TaskCalls } from './task-calls.ts';
@@ -35,6 +37,7 @@ export interface SlotsOptions {
   readonly enter?: EnterContexts | null | undefined;
   /** As in `TaskCalls`. */
   readonly name?: string | undefined;
+  readonly isInline?: boolean;
   readonly table: SharedTable;
   readonly concurrency: number;
   readonly timeoutMs: number;
@@ -64,6 +67,10 @@ interface SlotRun {
   callMs: number;
   /** When its current call began to wait; null if it has not. */
   waitingSinceMs: number | null;
+  /** While calls are watched: when its current one began, in wall time. */
+  calledAtMs?: number;
+  /** For its current call, if that has something to note. */
+  watch?: CallWatch | undefined;
 }
 
 type EventAttempt = Attempt<SlotRun, CheckedResult>;
@@ -85,6 +92,8 @@ export class Slots {
   readonly #warned = new Set<string>();
   #warnings: Record<string, string> | undefined;
   #busy = 0;
+  #isWatched = false;
+  #watched: WatchedCalls | null = null;
   #entries: SlotEntry[] = [];
   #times = { calls: 0, totalMs: 0, waitedMs: 0 };
   #reports = 0;
@@ -167,7 +176,8 @@ export class Slots {
     this.#warned.add(kind);
   };
 
-  #enqueue({ runs, deliveries: all, records, contexts: allContexts }: RunsMessage): void {
+  #enqueue({ runs, deliveries: all, records, contexts: allContexts, isWatched }: RunsMessage): void {
+    this.#isWatched = isWatched === true;
     for (let at = 0, from = 0; at < runs.length; at += 4) {
       const row = runs[at] ?? 0;
       const runId = runs[at + 1] ?? 0;
@@ -242,6 +252,7 @@ export class Slots {
     const { table } = this.#options;
     const attempt = new Attempt(this.#caller, run);
     run.callMs = startedMs;
+    if (this.#isWatched) run.calledAtMs = this.#options.loaded.clock.now();
     run.waitingSinceMs = null;
     table.enter(run.row, run.at + 1);
     attempt.run(this.unit === 'event' ? run.contexts?.[run.at] : undefined);
@@ -256,20 +267,40 @@ export class Slots {
     const { loaded, copy } = this.#options;
     const { deliveries, at, attempt, record } = call.work;
     const delivery = deliveries[at];
-    if (this.unit === 'event' && delivery !== undefined)
-      return callEvent(loaded, handlingOf(delivery, attempt, call, copy), record, this.#warn);
+    if (this.unit === 'event' && delivery !== undefined) {
+      const handling = handlingOf(delivery, attempt, call, copy);
+      if (this.#isWatched && this.#isBookkeeping) Object.assign(handling, { watch: this.#watchOf(call.work) });
+      return callEvent(loaded, handling, record, this.#warn);
+    }
     const handlings = deliveries.map((one) => handlingOf(one, attempt, call, copy));
     return callBatch(loaded, handlings, this.#warn);
+  }
+
+  /** Whether the handler is a job or a workflow, so that its errors are not the user's. */
+  get #isBookkeeping(): boolean {
+    return this.#options.loaded.declares?.view?.attempts !== undefined;
+  }
+
+  #watchOf(run: SlotRun): CallWatch {
+    run.watch ??= new CallWatch(this.#options.isInline);
+    return run.watch;
+  }
+
+  #failureOf(error: unknown): Failure {
+    const failure = failureOf(error);
+    if (this.#isBookkeeping || this.#options.loaded.handler.onFailure === undefined) return failure;
+    return { ...failure, error: plainErrorOf(error) };
   }
 
   #onEnd(attempt: EventAttempt, ending: Ending<CheckedResult>): void {
     if (ending.type === 'timed out') return this.#release(attempt);
     const run = attempt.work;
     const { row } = run;
+    if (this.#isWatched && ending.type === 'threw') this.#watchOf(run).threw(ending.error);
     const nowMs = this.#countCall(run);
     if (ending.type === 'returned') this.#succeed(run, ending.value, nowMs);
     else if (ending.type === 'aborted') this.#endRun(run, { type: 'aborted', row }, nowMs);
-    else this.#endRun(run, { type: 'failed', row, failure: failureOf(ending.error), lingers: false }, nowMs);
+    else this.#endRun(run, { type: 'failed', row, failure: this.#failureOf(ending.error), lingers: false }, nowMs);
 
     // A call that has not waited returns into the loop of `#continue`.
     if (run.waitingSinceMs === null) return;
@@ -320,12 +351,25 @@ export class Slots {
     const nowMs = this.#now();
     const tookMs = nowMs - run.callMs;
     run.callMs = nowMs;
+    this.#noteCall(run, tookMs);
     this.#times.calls += 1;
     this.#times.totalMs += tookMs;
     if (run.waitingSinceMs !== null) this.#times.waitedMs += nowMs - run.waitingSinceMs;
     this.#workedMs += tookMs;
     if (tookMs > INSTANT_MS || this.#workedMs > TURN_MS) this.#mustReport = true;
     return nowMs;
+  }
+
+  /** The call's entry is the next one to be added. */
+  #noteCall(run: SlotRun, tookMs: number): void {
+    if (run.calledAtMs === undefined) return;
+    const entry = this.#entries.length;
+    this.#watched ??= { startedAtMs: [], ms: [], notes: new Map() };
+    this.#watched.startedAtMs[entry] = run.calledAtMs;
+    this.#watched.ms[entry] = tookMs;
+    if (run.watch === undefined) return;
+    this.#watched.notes.set(entry, run.watch.notes);
+    run.watch = undefined;
   }
 
   #add(entry: SlotEntry, nowMs: number): void {
@@ -342,7 +386,9 @@ export class Slots {
     const requests = this.main.takeUnsent();
     if ((this.#entries.length === 0 && requests === undefined) || this.#isClosed) return;
     const { calls, totalMs, waitedMs } = this.#times;
-    const report = { entries: this.#entries, requests, calls, totalMs, waitedMs, warnings: this.#warnings };
+    const report: SlotReport = { entries: this.#entries, requests, calls, totalMs, waitedMs, warnings: this.#warnings };
+    if (this.#watched !== null) report.watched = this.#watched;
+    this.#watched = null;
     this.#warnings = undefined;
     this.#entries = [];
     this.#times = { calls: 0, totalMs: 0, waitedMs: 0 };

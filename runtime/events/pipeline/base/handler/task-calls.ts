@@ -18,6 +18,7 @@ import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../
 import { consoleLog, writerOf } from '../../../shared/pipeline-log.ts';
 import type { StartTimer } from '../../../shared/seams.ts';
 import { checkStoredState, type LoadedHandler } from './call-handler.ts';
+import { type CallNotes, CallWatch } from './call-watch.ts';
 import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { MainCall, MainCaller } from './main-calls.ts';
 import { TaskActivity } from './task-activity.ts';
@@ -35,6 +36,8 @@ export interface StartTask {
   readonly hasWritten: boolean;
   /** Its values of the hook `callContext`. */
   readonly contexts?: readonly unknown[] | undefined;
+  /** Its values of the hook `attemptContext`. Absent unless the attempt is watched. */
+  readonly attemptContexts?: readonly unknown[];
 }
 
 export type TaskCommand =
@@ -43,13 +46,17 @@ export type TaskCommand =
   | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
 export type TaskMessage = TaskCommand | { readonly type: 'tasks'; readonly commands: readonly TaskCommand[] };
 
-export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = {
+export const TASK_ENDED: MainCall<
+  { readonly callId: number; readonly end: AttemptEnd; readonly notes?: CallNotes },
+  void
+> = {
   name: 'task ended',
 };
 
 interface TaskCallsOptions {
   readonly loaded: LoadedHandler;
   readonly enter?: EnterContexts | null | undefined;
+  readonly isInline?: boolean;
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;
   /** The handler's, for the warning about a blocked main thread. */
@@ -66,6 +73,7 @@ interface TaskCall {
   state: unknown;
   /** Null until it writes a chunk or a checkpoint. */
   writes: TaskWrites | null;
+  watch?: CallWatch;
 }
 
 type TaskAttempt = Attempt<TaskCall, unknown>;
@@ -133,11 +141,17 @@ export class TaskCalls {
 
   #start(message: StartTask, ticket: number): void {
     const attempt = new Attempt(this.#caller, { message, state: undefined, writes: null }, message.task.timeoutMs);
+    if (message.attemptContexts !== undefined) attempt.work.watch = this.#newWatch(message);
     if (message.hasWritten) this.#writesOf(attempt).reset();
     this.#attempts.set(message.callId, attempt);
     this.#activity.onStart();
     this.#options.table.enterTask(ticket);
     attempt.run(message.contexts);
+  }
+
+  #newWatch({ contexts = [], attemptContexts = [] }: StartTask): CallWatch {
+    const { enter, isInline } = this.#options;
+    return new CallWatch(isInline, enter ? (call) => enter(attemptContexts, call, contexts.length) : undefined);
   }
 
   readonly #onFirstWait = (afterMs: number): void => {
@@ -170,7 +184,11 @@ export class TaskCalls {
       get,
       log: new LineLog(this.#writeLine, key, task.attempt),
     };
-    return handler.runTask({ name, key, data: valueIn(task.data) }, context);
+    const given = { name, key, data: valueIn(task.data) };
+    const { watch } = attempt.work;
+    if (watch === undefined) return handler.runTask(given, context);
+    if (declares?.view?.attempts !== undefined) return handler.runTask(given, Object.assign(context, { watch }));
+    return watch.enter(handler.runTask.bind(handler, given, context));
   }
 
   #writesOf(attempt: TaskAttempt): TaskWrites {
@@ -188,21 +206,25 @@ export class TaskCalls {
     else this.#attempts.get(callId)?.abort(new DOMException(reason, 'AbortError'));
   }
 
-  #onEnd({ message: { callId }, writes }: TaskCall, ending: Ending<unknown>): void {
+  #onEnd({ message: { callId }, writes, watch }: TaskCall, ending: Ending<unknown>): void {
     this.#attempts.delete(callId);
     this.#activity.onEnd();
     const end = endOf(ending);
-    if (writes === null) return this.#report(callId, end);
+    if (ending.type === 'threw') watch?.threw(ending.error);
+    // What a call throws after its abort is not the cause.
+    const notes = 'reason' in ending ? undefined : watch?.notes;
+    if (writes === null) return this.#report(callId, end, notes);
     writes.close(() => {
       const { failure } = writes;
       // A timeout or an abort that came before the refusal stays the cause.
       const hasOtherCause = 'reason' in ending && ending.reason !== failure;
-      this.#report(callId, failure === null || hasOtherCause ? end : unstored(failure));
+      this.#report(callId, failure === null || hasOtherCause ? end : unstored(failure), notes);
     });
   }
 
-  #report(callId: number, end: AttemptEnd): void {
-    burst.report(() => this.#main.tell(TASK_ENDED, { callId, end }));
+  #report(callId: number, end: AttemptEnd, notes?: CallNotes): void {
+    const ended = notes === undefined ? { callId, end } : { callId, end, notes };
+    burst.report(() => this.#main.tell(TASK_ENDED, ended));
   }
 }
 

@@ -12,6 +12,7 @@ import type { DeadLetter, Delivery } from '../../../../../core/events/contracts.
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../../core/events/results/reply.ts';
 import { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
+import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { instantOf, type Seams } from '../../../shared/seams.ts';
 import type { HandlerConfig } from '../../base/config/pipeline-config.ts';
@@ -27,6 +28,7 @@ interface HandlerStageOptions {
   readonly handler: HandlerConfig;
   readonly runner: HandlerRunner;
   readonly limiters: Limiters;
+  readonly hooks: HookTable;
   readonly seams: Seams;
   /** Aborted when the pipeline closes. */
   readonly signal: AbortSignal;
@@ -83,6 +85,7 @@ export class HandlerStage {
       guard: null,
       duplicates: null,
       observers: null,
+      hooks: options.hooks,
       seams,
       onChange,
     });

@@ -29,6 +29,7 @@ import {
   OperatorChain,
   OperatorError,
 } from '../../../../../core/hooks/operator-chain.ts';
+import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../../core/hooks/steps.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import type { Seams } from '../../../shared/seams.ts';
@@ -427,6 +428,7 @@ interface OperatorParts {
 
 interface OperatorServices {
   readonly limiters: Limiters;
+  readonly hooks: HookTable;
   readonly seams: Seams;
   readonly topics: Topics;
   /** Where `status` finds the counts. */
@@ -476,7 +478,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
 
 async function makeStage(
   { checked, context }: OperatorParts,
-  { seams, limiters }: OperatorServices,
+  { seams, limiters, hooks }: OperatorServices,
   signal: AbortSignal,
 ) {
   const { config, handler } = checked;
@@ -484,7 +486,7 @@ async function makeStage(
   const { plugin, name, config: settings } = handler;
   const step = { plugin, hook: `handler ${name}` };
   const runner = await handler.open(context);
-  return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, limiters, seams, signal });
+  return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, limiters, hooks, seams, signal });
 }
 
 function entryKeyFindersOf(links: readonly ChainLink[]): EntryKeyFinders {

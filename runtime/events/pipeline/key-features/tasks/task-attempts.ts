@@ -36,9 +36,11 @@ import {
   type TaskProgress,
   taskEvent,
 } from '../../../../../core/events/tasks/task-record.ts';
+import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import { CauseLog } from '../../../shared/pipeline-log.ts';
 import { RetryLog } from '../../../shared/retry-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
+import type { CallNotes } from '../../base/handler/call-watch.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
@@ -51,6 +53,7 @@ import type { EagerStarts } from './eager-starts.ts';
 import type { ResumeOrder } from './resume-order.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import { charsIn, recordsFor, type TaskIntake, type TaskRecords } from './task-records.ts';
+import { TaskReports } from './task-reports.ts';
 import { TaskSuspects } from './task-suspects.ts';
 
 /** The mean duration covers about this many recent calls. */
@@ -93,6 +96,7 @@ interface TaskAttemptsOptions {
   readonly detached: DetachedCalls;
   readonly awaited: Pick<AwaitedCalls, 'has' | 'size' | 'tasks' | 'startOf'>;
   readonly blocks: LongBlocks | null;
+  readonly hooks: HookTable;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
   readonly signal: AbortSignal;
@@ -111,6 +115,7 @@ export class TaskAttempts {
   readonly #options: TaskAttemptsOptions;
   readonly #causes: CauseLog;
   readonly #retries: RetryLog;
+  readonly #reports: TaskReports;
   readonly #byCall = new Map<number, Attempt>();
   readonly #byRef = new Map<string, Attempt>();
   /** They have a slot, and wait for their thread. */
@@ -133,10 +138,13 @@ export class TaskAttempts {
       ...options,
       update: (task, progress) => new Promise((resolve) => this.#update(task, progress, resolve)),
     });
-    options.sent.onEnd = (callId, end) => this.#end(this.#byCall.get(callId), end);
+    this.#reports = new TaskReports(options);
+    options.sent.onStart = (callId, task) => this.#reports.begin(callId, task);
+    options.sent.onEnd = (callId, end, notes) => this.#end(this.#byCall.get(callId), end, notes);
     options.signal.addEventListener('abort', () => {
       for (const release of this.#claims) release();
       this.#claims.clear();
+      this.#reports.close();
     });
   }
 
@@ -390,7 +398,7 @@ export class TaskAttempts {
       if (!attempt.isDetached && this.#options.intake.partitionOf(attempt.task.home) !== null)
         this.#update(attempt.task, { ...INTERRUPTED, dueMs, lingersMs: dueMs });
       attempt.abortedBy = 'interrupted';
-      this.#end(attempt, { type: 'interrupted' }, dueMs);
+      this.#end(attempt, { type: 'interrupted' }, undefined, dueMs);
     }
   }
 
@@ -409,7 +417,7 @@ export class TaskAttempts {
   }
 
   /** The call may have returned while its abort was on the way. The abort counts. */
-  #end(attempt: Attempt | undefined, given: AttemptEnd, lingersMs?: number): void {
+  #end(attempt: Attempt | undefined, given: AttemptEnd, notes?: CallNotes, lingersMs?: number): void {
     if (attempt === undefined) return;
     const isExcused = attempt.hasWaitedForDisk && given.type === 'failed' && given.failure.isTimeout;
     const end: AttemptEnd = isExcused ? { type: 'interrupted' } : given;
@@ -423,6 +431,7 @@ export class TaskAttempts {
     if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
     this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
+    this.#reports.end(attempt.callId, abortedBy === null ? end : null, notes);
     this.#tellOwner(attempt, { type: 'ended', end, lingersMs });
     if (attempt.isDetached) this.#detachedCount -= 1;
     else if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));

@@ -27,6 +27,7 @@ import {
   timedEntryOf,
 } from '../../../../../core/events/tasks/task-index.ts';
 import { type EndedTask, isTaskNote, type StoredTask, taskIn } from '../../../../../core/events/tasks/task-record.ts';
+import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import { TASKS_PAUSED } from '../../base/handler/key-reads.ts';
 import type { MainServices } from '../../base/handler/main-calls.ts';
@@ -58,6 +59,7 @@ interface TasksOptions {
   readonly view: StateView | undefined;
   readonly retry: EventRetryPolicy;
   readonly timeoutMs: number;
+  readonly hooks: HookTable;
   readonly intake: TaskIntake;
   readonly sent: SentTasks;
   readonly gate: StartGate;

@@ -236,7 +236,7 @@ export class Sink implements IntakeReader {
     const { pipeline, intake, hasState, limiters, hooks, timeline } = common;
     const parts = [
       ...(this.tasks === null ? [] : [limiters.taskCheck, WITHDRAWALS]),
-      problemLabels(pipeline, intake.store, hooks.problem),
+      problemLabels(pipeline, intake.store, hooks.problem, common.view),
       keyRecords(intake.store, this.#gate),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),
@@ -302,6 +302,8 @@ export class Sink implements IntakeReader {
       tasks: this.tasks ?? undefined,
       lingering: this.lingering,
       isWithdrawn: withdrawalCheck(peers, this.tasks === null ? 'all' : 'redriven', onChange),
+      hooks,
+      view: this.#options.view,
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
       seams,
       onChange,

@@ -1,0 +1,44 @@
+/** What the hooks and the metrics learn about jobs. */
+
+import type { StateView } from '../../core/hooks/index.ts';
+import { SKIPPED } from '../runs/attempts.ts';
+import { errorOf, propertiesOf, recordIn } from '../runs/errors.ts';
+import type { Watch } from '../runs/watch.ts';
+import type { TaskData } from './inputs.ts';
+import { isEnd } from './phases.ts';
+import { type Job, TASKS } from './record.ts';
+import { errorOfJob } from './replies.ts';
+import { isStoredRecord, recordOf } from './stored.ts';
+import type { Turn } from './turn.ts';
+
+export function attemptsOf(name: string): NonNullable<StateView['attempts']> {
+  return {
+    name,
+    skippedCode: SKIPPED,
+    describe(task, data) {
+      const { earlier, isCheck }: Partial<TaskData> = propertiesOf(data);
+      return isCheck ? null : { kind: task === TASKS.onFailure ? 'onFailure' : 'job', name, earlier };
+    },
+    problemOf(state, key) {
+      const job = isStoredRecord(state) ? recordOf(state, key).job : undefined;
+      if (job?.onFailure?.status === 'failed') return errorOf(recordIn(job.onFailure), job.onFailure.stack);
+      return job && errorOfJob(job);
+    },
+  };
+}
+
+/** Since when the job has waited for its first call, also unread in its topic. Null if it has had one. */
+export function firstDueAtMs({ run, start, startedAtMs, hasBegun }: Job): number | null {
+  if (run === undefined || run.error !== undefined || hasBegun) return null;
+  const wasDelayed = run.startedAtMs > startedAtMs || start.event.notbefore !== undefined;
+  return wasDelayed ? run.startedAtMs : Date.parse(start.event.time ?? '') || startedAtMs;
+}
+
+/** One turn may end a job and begin the key's next one. */
+export function reportEnds(watch: Watch, before: Job | undefined, { replaced, record }: Turn): void {
+  for (const job of [replaced, record.job]) {
+    if (job === undefined || !isEnd(job.phase)) continue;
+    const hadEnded = before?.number === job.number && isEnd(before.phase);
+    if (!hadEnded) watch.endedRun(job.phase);
+  }
+}

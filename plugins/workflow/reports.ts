@@ -1,0 +1,44 @@
+/** What the hooks and the metrics learn about workflows. */
+
+import type { StateView } from '../../core/hooks/index.ts';
+import { SKIPPED } from '../runs/attempts.ts';
+import { errorOf, propertiesOf } from '../runs/errors.ts';
+import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
+import type { Watch } from '../runs/watch.ts';
+import { errorOfRun } from './life/on-failure.ts';
+import { isHead } from './stored/head.ts';
+import type { TaskData } from './stored/records.ts';
+import type { Run } from './stored/run.ts';
+
+/** See `taskNameOf` and `idOf`. */
+const UNDO_TASK = /#undo\w+$/;
+const BEFORE_NAME = /^\w+:\d+:/;
+
+export function attemptsOf(name: string): NonNullable<StateView['attempts']> {
+  return {
+    name,
+    skippedCode: SKIPPED,
+    describe(task, data) {
+      const { step = task, earlier }: Partial<TaskData> = propertiesOf(data);
+      if (step === idOf(ON_FAILURE)) return { kind: 'onFailure', name, earlier };
+      return { kind: UNDO_TASK.test(task) ? 'undo' : 'step', name: step.replace(BEFORE_NAME, ''), earlier };
+    },
+    problemOf(state) {
+      if (!isHead(state)) return undefined;
+      const hold = state.stuck ?? state.held;
+      if (hold === undefined) return errorOfRun(state);
+      return errorOf(hold.failure ?? { name: 'Error', message: hold.error }, hold.stack);
+    },
+  };
+}
+
+/** One turn may end a run, and then the key's next one too. @returns what to call wherever a run may have ended */
+export function watchEnds(watch: Watch, run: Run): () => void {
+  let reported = hasEnded(run.head) ? run.head.number : null;
+  return () => {
+    const { head } = run;
+    if (!hasEnded(head) || head.number === reported) return;
+    reported = head.number;
+    watch.endedRun(head.status);
+  };
+}
