@@ -167,3 +167,23 @@ groups:
         annotations:
           summary: The group {{ $labels.group }} falls behind in {{ $labels.topic }}
           description: Give the handler more `concurrency` if it waits, more `threads` if it computes, and the topic more partitions.
+
+      - alert: ThreadkeeperAttemptsFail
+        expr: >-
+          sum by (job, pipeline, kind) (rate(threadkeeper_attempts_total{outcome=~"retry|failed"}[10m]))
+          / sum by (job, pipeline, kind) (rate(threadkeeper_attempts_total{outcome=~"done|retry|failed", kind!="run"}[10m])) > 0.25
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Over a quarter of the {{ $labels.kind }} attempts of {{ $labels.pipeline }} fail
+          description: The log and your traces have the errors.
+
+      # Leave out the workflows that fail on purpose, as for a declined card.
+      - alert: ThreadkeeperRunsFail
+        expr: sum by (job, pipeline) (increase(threadkeeper_runs_ended_total{status="failed"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Jobs or runs of {{ $labels.pipeline }} have failed
+          description: See why with `npx threadkeeper events runs list {{ $labels.pipeline }} --status failed --stack`.

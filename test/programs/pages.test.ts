@@ -27,6 +27,7 @@ const PROJECTS = [
   'docs/configuration.md',
   'docs/deploying.md',
   'docs/getting-started.md',
+  'docs/monitoring.md',
   'docs/testing.md',
   'docs/threads.md',
   'docs/writing-plugins.md',

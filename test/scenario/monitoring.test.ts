@@ -6,6 +6,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { defaultLoaders } from 'cosmiconfig';
+import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import {
   backupFamilies,
@@ -119,16 +120,22 @@ t.before(async () => {
   let handled = 0;
   const handler = { use: () => void handled++ };
   const log = () => undefined;
+  const mail = defineJob({ name: 'mail', run() {} });
   const runtime = await start({
     config: {
       ensemble: { inMemory: true, clientPort: 0, adminPort: 0 },
-      pipelines: [{ name: 'billing', topic: 'orders', propagator: { use: 'log' }, handler }],
+      pipelines: [
+        { name: 'billing', topic: 'orders', propagator: { use: 'log' }, handler },
+        { name: 'mail', topic: 'mail', propagator: { use: 'log' }, handler: mail },
+      ],
     },
     log,
   });
   runtimes.push(runtime);
   await runtime.publish('orders', [{ type: 'order' }]);
   await eventually(() => handled === 1);
+  const mails = runsOf(runtime, mail);
+  await mails.result((await mails.start(null)).key);
   const { replicas } = await runtime.status();
   // A busy main thread may miss its time to report on pipelines.
   await eventually(async () => {
