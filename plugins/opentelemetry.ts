@@ -137,7 +137,7 @@ class Telemetry {
         'messaging.consumer.group.name': pipeline,
         'messaging.message.id': event.id,
       };
-      const options = { kind: this.#api.SpanKind.CONSUMER, attributes };
+      const options = { kind: this.#api.SpanKind.CONSUMER, attributes, links: linksOf(event) };
       const span = this.#tracer.startSpan(`process ${topic}`, options, this.#traceOf(event));
       this.#processing.set(event, { span, startedAtMs: performance.now() });
     }
@@ -237,6 +237,15 @@ function carried(span: Api.Span | undefined, thread: 'main' | 'handler'): unknow
   if (thread === 'main') return { span };
   const { traceId, spanId, traceFlags, traceState } = span.spanContext();
   return { traceId, spanId, traceFlags, state: traceState?.serialize() };
+}
+
+/** Links a workflow's round to the trace of the round before. Services downstream get the same `tracestate`, but have other parents. */
+function linksOf({ traceparent, tracestate }: CloudEvent): Api.Link[] {
+  if (typeof tracestate !== 'string') return [];
+  const [, parentId, traceId = '', spanId = ''] = /^threadkeeper=(\w{16})-(\w{32})-(\w{16})$/.exec(tracestate) ?? [];
+  const [, , ownParentId, flags = ''] = String(traceparent).split('-');
+  if (parentId === undefined || parentId !== ownParentId) return [];
+  return [{ context: { traceId, spanId, traceFlags: Number.parseInt(flags, 16) & 1 } }];
 }
 
 function attributesOf(name: string, type: string, topic: string): Api.Attributes {

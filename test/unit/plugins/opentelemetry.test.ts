@@ -202,4 +202,30 @@ telemetry("a run that your program starts is one trace, through a retry, and con
   assert.equal(seen, { published, requested });
 });
 
+telemetry("a workflow's next round has a new trace, which links to the old one", async () => {
+  const use = defineWorkflow({
+    name: 'plan',
+    version: 1,
+    run: async ({ data }, { continueAsNew }) => data ?? continueAsNew('last'),
+  });
+  const runtime = await start({
+    config: {
+      ensemble: { replicas: 1, clientPort: 0, inMemory: true },
+      plugins: ['threadkeeper/opentelemetry'],
+      pipelines: [{ name: 'plan', topic: 'plan', handler: { use, threads: 0 } }],
+    },
+    log: () => undefined,
+  });
+  const linked = () => spans.getFinishedSpans().find(({ links }) => links.length > 0);
+  try {
+    await runtime.publish('plan', { type: 'start', partitionkey: 'ada', traceparent: SENDER });
+    await eventually(() => linked() !== undefined);
+  } finally {
+    await runtime.close();
+  }
+  const [, oldTraceId] = SENDER.split('-');
+  assert.is(linked()?.links[0]?.context.traceId, oldTraceId);
+  assert.is.not(linked()?.spanContext().traceId, oldTraceId);
+});
+
 telemetry.run();

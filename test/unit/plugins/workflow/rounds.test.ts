@@ -91,6 +91,18 @@ t('callers and readers outlast the rounds, whose steps and chunks are their own'
   assert.is((await get()).round, undefined);
 });
 
+t('what a run stores does not grow with its rounds', async () => {
+  await open((n, context) =>
+    charge(n, context)
+      .then(() => context.sleep('due', 1000))
+      .then(() => context.continueAsNew(n + 1)),
+  );
+  await topology.advance(50_000);
+  const names: string[] = [];
+  for await (const { name } of topology.entries('plan', 'ada')) names.push(name.replace(/\d+/, ''));
+  assert.equal([(await get()).round, names], [51, ['first', 'start', 'step/', 'step/']]);
+});
+
 t('a parent gets the result of the last round', async () => {
   await open(threeRounds);
   await after(runsOf(topology, owner).start(null, { key: 'o' }), 5000);
@@ -198,8 +210,7 @@ t('the types check the data, and keep the marker out of the result', async () =>
     version: 1,
     input: POSITIVE,
     async run({ data }, { continueAsNew }) {
-      // @ts-expect-error: the input is a number
-      if (data < 0) return continueAsNew('one');
+      [data] as Parameters<typeof continueAsNew> satisfies [number];
       return data < 3 ? continueAsNew(data + 1) : { last: data };
     },
   });
