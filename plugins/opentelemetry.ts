@@ -186,7 +186,8 @@ class Telemetry {
   }
 
   #recordError(span: Api.Span, error: unknown): void {
-    const { name = 'Error', message = typeof error === 'object' ? '' : String(error), stack } = Object(error);
+    const thrown: Partial<Error> = typeof error === 'object' && error !== null ? error : { message: String(error) };
+    const { name = 'Error', message = '', stack = '' } = thrown;
     // Without its code, which the SDK would report in place of its name.
     span.recordException({ name, message, stack });
     span.setAttribute('error.type', name).setStatus({ code: this.#api.SpanStatusCode.ERROR, message });

@@ -51,7 +51,12 @@ export const meter = defineHandler({
   tasks: true,
   failures: true,
   create: () => ({
-    handle: ({ type }) => (type === 'bad' ? callGateway() : { timers: { soon: { afterMs: 1 } } }),
+    handle({ type }) {
+      if (type === 'bad') callGateway();
+      if (type === 'exit') process.exit(1);
+      if (type === 'astray') return { events: [{ topic: 'nowhere', event: { type } }] };
+      return { timers: { soon: { afterMs: 1 } } };
+    },
     onTimer: () => ({ tasks: { read: { timeoutMs: 20, retry: { attempts: 1 } } } }),
     runTask: () => new Promise(() => {}),
     onTask() {},

@@ -116,6 +116,23 @@ for (const threads of [0, 1]) {
     expectThrown((await expectAttempts('bad', ['event bad 1 retry', 'event bad 2 failed', 'onFailure bad 1 done']))[1]);
   });
 
+  t('a call whose result is refused has failed, and so has an onFailure that throws', async () => {
+    await runtime.publish('meter', { type: 'astray', partitionkey: 'astray' });
+    const [error] = await expectAttempts('astray', [
+      'event astray 1 retry',
+      'event astray 2 failed',
+      'onFailure astray 1 failed',
+    ]);
+    assert.match(String(error), /nowhere/);
+  });
+
+  if (threads > 0) {
+    t('a call that ends its thread has failed', async () => {
+      await runtime.publish('meter', { type: 'exit', partitionkey: 'exit' });
+      await expectAttempts('exit', ['event exit 1 retry', 'event exit 2 failed', 'onFailure exit 1 failed']);
+    });
+  }
+
   t("a consumer's work is an attempt of its group", async () => {
     await runtime.publish(
       'clicks',
