@@ -153,7 +153,7 @@ async function newest(
     after,
     limit: needsReading ? Math.max(limit, READ_MAX.page) : limit,
   });
-  const step = () => host.pipelines.keysOf(pipeline).query(({ labels }) => search.step(labels));
+  const step = () => host.pipelines.keysOf(pipeline).show(null, ({ labels }) => search.step(labels));
   let found = await step();
   for (; found === null; found = await step()) await nextTurn(undefined, { signal });
   const entries: ListedRun[] = [];

@@ -98,6 +98,11 @@ export class StartGate {
     return `it starts fewer calls at once, because ${why[this.#held.cause]}`;
   }
 
+  /** Whether the next event has to wait until others are committed. */
+  get holdsEvent(): boolean {
+    return this.#holdsEvent;
+  }
+
   /** Call it before anything starts. */
   step(): void {
     this.nextMs = Infinity;

@@ -147,7 +147,7 @@ export class KeyStates {
 
   /** Returns undefined if the key has no state. */
   async stateOf(key: string): Promise<unknown> {
-    return await this.#show(key, (records) => this.#stateIn(records, key));
+    return await this.show(key, (records) => this.#stateIn(records, key));
   }
 
   /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed, and fails if it halts. */
@@ -281,7 +281,7 @@ export class KeyStates {
     show = (records: KeyStore, key: string, record: KeyRecord): unknown => this.#stateIn(records, key, record),
   ): Promise<StatePage> {
     const range = pageRange({ prefix, after, limit });
-    return this.#show(null, (records) => {
+    return this.show(null, (records) => {
       const { length: labelCount } = Object.keys(where);
       const keys = labelCount === 0 ? records.keyNames(range) : records.labels.candidates(where, range);
       const entries: KeyEntry[] = [];
@@ -334,7 +334,7 @@ export class KeyStates {
 
   /** The timers that are due first. */
   timers({ key, limit }: KeySelection): Promise<readonly TimerOfKey[]> {
-    return this.#show(key, (records) => {
+    return this.show(key, (records) => {
       const firsts = (partition: string) => records.due('timer', Number(partition), { limit });
       const earliest = key !== null ? [] : Object.keys(records.counts.partitions).flatMap(firsts);
       const keys =
@@ -373,8 +373,8 @@ export class KeyStates {
     }
   }
 
-  /** A query for the state or timers of a key, or of all keys. */
-  #show<Result>(key: string | null, use: (records: KeyStore) => Result): Promise<Result> {
+  /** @internal A query for the state, timers or tasks of a key, or of all keys. */
+  show<Result>(key: string | null, use: (records: KeyStore) => Result): Promise<Result> {
     const revealed = this.#store.reveal(key);
     return revealed === undefined ? this.query(use) : revealed.then(() => this.query(use));
   }
@@ -390,7 +390,7 @@ export class KeyStates {
 
   #sendCurrent(key: string, watcher: Watcher): void {
     this.#follow();
-    this.#show(key, (records) => watcher.next(JSON.stringify(this.#stateIn(records, key)))).catch((error: unknown) =>
+    this.show(key, (records) => watcher.next(JSON.stringify(this.#stateIn(records, key)))).catch((error: unknown) =>
       watcher.error(error),
     );
   }

@@ -11,6 +11,7 @@
  *
  *     any other commit of its key            a retry, a write, a checkpoint, another event. So the key's commits keep their order
  *     whatever keeps tasks from starting     a pause, a stop, an erase, a rebalance, a full disk
+ *     a lack of memory                       see start-gate.ts
  *     a read of committed records            see `reveal`
  *     the end of its hold                    see `HOLD_MS` and slot-wait.ts
  */

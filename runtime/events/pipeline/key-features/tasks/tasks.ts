@@ -222,7 +222,9 @@ export class Tasks implements LeavingTasks {
     const isHeld = this.isStopped || this.isPaused || this.#options.bars.isScanning;
     if (mayStart && !isHeld) {
       store.mirror.attempt(() => this.attempts.start(now));
-      this.eager.storeOverdue(elapsedMs);
+      // The gate counts held results as running, so they would keep their own outcomes from starting.
+      if (this.#options.gate.holdsEvent) this.eager.storeAll();
+      else this.eager.storeOverdue(elapsedMs);
     } else this.eager.storeAll();
     this.#shortcut.step();
     this.outcomes.commitHeld(elapsedMs, mayStart);

@@ -61,7 +61,7 @@ export class KeyOperations {
       this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline)),
     );
     const startOf = (ref: string) => handling.stages.sink?.sink.tasks?.attempts.startOf(ref);
-    return await states.query((records) => taskPageOf(records, request, startOf));
+    return await states.show(request.key, (records) => taskPageOf(records, request, startOf));
   }
 
   peeksOf(pipeline: string, others?: OtherStages): Peeks {

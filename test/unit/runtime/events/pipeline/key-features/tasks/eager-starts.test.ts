@@ -4,6 +4,7 @@ import type { TaskAccess } from '../../../../../../../core/hooks/index.ts';
 import type { Clock } from '../../../../../../../core/hooks/steps.ts';
 import type { TaskContext, TaskSetting } from '../../../../../../../core/hooks/tasks.ts';
 import { MemoryEventLog } from '../../../../../../../runtime/app/testing/memory-event-log.ts';
+import { MemoryWatch } from '../../../../../../../runtime/events/pipeline/base/memory/memory-watch.ts';
 import { type PathOptions, PathRig } from '../../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
 import { unchecked } from '../../../../../../support/unchecked.ts';
@@ -145,6 +146,27 @@ t('with more slots than credits, held results keep no slot empty', async () => {
   await rig.publish(keys(100));
   await clock.advance(100);
   assert.is(starts.length, 100);
+});
+
+t('while memory is nearly full, a held result does not hold up its own outcome', async () => {
+  const { rig, clock, starts, stateOf } = await withEagerTasks(lasting(1));
+  const { isFull } = MemoryWatch.prototype;
+  MemoryWatch.prototype.isFull = () => true;
+  try {
+    await rig.publish(keys(20));
+    await clock.advance(100);
+    assert.equal([starts.length, await stateOf('k19')], [20, 'done']);
+  } finally {
+    MemoryWatch.prototype.isFull = isFull;
+  }
+});
+
+t("the list of a key's tasks has one that has been held for 25 ms", async () => {
+  const { rig, clock } = await withEagerTasks(lasting(900));
+  await rig.publish(['a']);
+  await clock.advance(25);
+  const { entries } = await rig.pipelines.keys.tasks('p', { key: 'a', after: null, limit: 10 });
+  assert.equal([entries.length, entries[0]?.name], [1, 'job']);
 });
 
 t('a flood of short tasks makes a timer no more than a second late', async () => {
