@@ -666,6 +666,13 @@ const CASES: Record<string, Record<string, Case>> = {
     },
   },
   'a job, step or task is interrupted only by a fault, a move, or the stop of its own process': {
+    'a stored job that a full disk aborts'(s, isBroken) {
+      const { began } = s.next(isBroken ? 5000 : 500);
+      s.strike('full-disk');
+      s.warn('[mail] a call runs again once there is space');
+      s.work('a', 'run', { pipeline: 'mail', how: 'aborted', began });
+      s.work('a', 'run', { pipeline: 'mail' });
+    },
     'a step that a rebalance aborts'(s, isBroken) {
       s.lives.push({ began: 0, readyAt: 0, ended: isBroken ? Infinity : 0 });
       s.work('a', 'charge', { how: 'aborted' });

@@ -8,6 +8,7 @@ import {
   at,
   type Failure,
   type History,
+  HOLD_MS,
   type OutageKind,
   overlap,
   rankOf,
@@ -15,6 +16,7 @@ import {
   type Span,
   stopsOf,
   type Trouble,
+  warningsIn,
 } from './history.ts';
 
 /** How long a process may need to notice the end of an outage, and to connect again. */
@@ -86,6 +88,15 @@ function stopsInOutage(history: History, work: Placed): boolean {
   return stallsOf(history, work.process).some((stall) => overlap(stall, work) && overlap(stall, stop));
 }
 
+/** A job begins before its start is stored. If that then does not fit on the disk, the log has to say so (docs/details-tasks.md). */
+function hasNoRoomForStart(history: History, attempt: Attempt): boolean {
+  const hold = { ...attempt, ended: Math.min(attempt.ended, attempt.began + HOLD_MS) + STORE_MS.log };
+  if (attempt.part !== 'run' || !isStruck(history, 'full-disk', hold)) return false;
+  return warningsIn(history, { ...hold, began: 0 }, /a call runs again once there is space/).some(
+    ({ process, text }) => process === attempt.process && text.startsWith(`[${attempt.pipeline}`),
+  );
+}
+
 /** Why the outcome of an attempt may be lost, so that its work runs again. */
 export function excuseForRepeat(history: History, attempt: Attempt): string | undefined {
   const unstored = untilStored(history, attempt);
@@ -93,6 +104,7 @@ export function excuseForRepeat(history: History, attempt: Attempt): string | un
   if (isStruck(history, 'death', unstored)) return 'a repeat after the death of its process';
   if (stopsInOutage(history, unstored)) return 'a repeat after a stop in an outage';
   if (mayBeTakenOver(history, unstored)) return 'a repeat after a takeover';
+  if (hasNoRoomForStart(history, attempt)) return 'a repeat of a job whose start did not fit on the disk';
   return undefined;
 }
 

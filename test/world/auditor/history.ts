@@ -260,6 +260,9 @@ export const ATTEMPTS = 4;
 /** A process notices within this time that it has lost its session, or its partitions. */
 export const SESSION_MS = 45_000;
 
+/** After this time, the product stores the start of a job that is still running. */
+export const HOLD_MS = 1000;
+
 export const SCHEDULE_MS = 20_000;
 
 /** How many jobs of one tenant run at once in a process, in the pipeline `report`. */

@@ -4,6 +4,7 @@
  */
 
 import type { Ping } from '../app/runs.ts';
+import { HOLD_MS } from '../auditor/history.ts';
 import type { Service, StepKinds } from '../contracts.ts';
 import { operatorOf } from '../operations/operator.ts';
 import { cancelRun, EVERY_KEY, erase, inPause } from './commands.ts';
@@ -12,8 +13,6 @@ import type { Recorder } from './recorder.ts';
 import { awaitResult } from './work-steps.ts';
 
 const pipeline = 'ping';
-/** After this time, the product stores the start of a job that is still running. */
-const HOLD_MS = 1000;
 /** Another step may keep the job from beginning. The cause then comes anyway. */
 const PATIENCE_MS = 3000;
 const BREAK_MS = 100;
