@@ -86,6 +86,8 @@ export interface StepContext {
   readonly eventLog?: EventLogAccess;
   /** The other processes that run the pipeline. Absent if the pipeline is not shared. */
   readonly neighbours?: Neighbours;
+  /** @internal For handlers, also on threads: other processes may run the pipeline, and read what it stores. */
+  readonly isShared?: boolean | undefined;
   /**
    * For propagators that use an external broker. Absent on handler threads and when pipelines run without an ensemble.
    */

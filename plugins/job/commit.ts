@@ -1,6 +1,6 @@
 /** Turns a finished turn into the handler's result: the record, its labels, timers and entries, and the replies that are due. */
 
-import type { TypedResult } from '../../core/hooks/index.ts';
+import type { HandlerContext, TypedResult } from '../../core/hooks/index.ts';
 import { traceAndPriorityOf } from '../runs/attempts.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { dropOutcomes, keepOutcome, OUTCOME_KEEP_MS } from '../runs/outcomes.ts';
@@ -20,7 +20,7 @@ export const FORGOTTEN = {
 
 type Commit = { -readonly [Name in keyof TypedResult]: TypedResult[Name] } & { stream?: null };
 
-export function commitOf(turn: Turn, loaded: Loaded, key: string): TypedResult {
+export function commitOf(turn: Turn, loaded: Loaded, key: string, { isShared }: HandlerContext): TypedResult {
   const { record, replies, tasks } = turn;
   const { job } = record;
   if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
@@ -35,7 +35,7 @@ export function commitOf(turn: Turn, loaded: Loaded, key: string): TypedResult {
   const timers = timersOf(record, turn.rules.keepMs);
   if (turn.voidsRetry) timers.retry = null;
   const commit: Commit = {
-    state: storedOf(record, key),
+    state: isShared ? record : storedOf(record, key),
     labels: labelsOf(record),
     timers,
     ...traceAndPriorityOf(job?.start.event),

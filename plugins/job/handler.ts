@@ -252,7 +252,7 @@ export class JobHandler {
     for (const [kind, text, error] of turn.warnings) this.#warn(key, kind, text, error);
     if (turn.hasIgnored)
       this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
-    return commitOf(turn, loaded, key);
+    return commitOf(turn, loaded, key, this.#context);
   }
 
   #noteChange(task: string, record: JobRecord): void {

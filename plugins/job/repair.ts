@@ -9,7 +9,6 @@ import { jobOfRun } from './from-run.ts';
 import { moveLargeValues, valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
 import { type Job, type JobRecord, labelsOf, type Start, shownRefusal, taskNameOf } from './record.ts';
-import { storedOf } from './stored.ts';
 import { copyToChange, type Rules } from './turn.ts';
 
 const REMOVED = {
@@ -26,7 +25,8 @@ export function storeRepair(shown: unknown, key: ViewedKey, rules: Rules): Retur
   const record = edited(before, checkedRun(shown), key);
   const entries = moveLargeValues(record, loaded);
   return {
-    state: storedOf(record, key.key),
+    // A view does not know whether its pipeline is shared, so it leaves the short form to the key's next turn.
+    state: record,
     entries,
     labels: labelsOf(record),
     // A view has no clock, so the key's next turn sets its timers, and starts its task.

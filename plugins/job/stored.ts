@@ -5,6 +5,8 @@
  *
  * `recordOf` gives back exactly what `storedOf` was given. Data format 11 stored the record as it is. Such a job gets the short form
  * with its key's next change.
+ *
+ * Processes that share a pipeline keep the long form: during a rolling deploy, workers of format 11 read what the new ones store.
  */
 
 import type { CloudEvent } from '../../core/hooks/index.ts';

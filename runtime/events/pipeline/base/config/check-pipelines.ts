@@ -348,11 +348,21 @@ async function checkHandler(
   if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options)))
     problems.push({ origin, key: `${key}.options`, ...NOT_PLAIN });
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
-    const { pipeline, pipelineNames, topic, log, watch, znodeSource } = context;
+    const { pipeline, pipelineNames, isShared, topic, log, watch, znodeSource } = context;
     if (threads > 0) {
       const warning = heapFlagWarning(memoryMiB);
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
-      const place = { pipeline, pipelineNames, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
+      const place = {
+        pipeline,
+        pipelineNames,
+        isShared,
+        topic,
+        directory,
+        concurrency,
+        timeoutMs,
+        memoryMiB,
+        contextModules,
+      };
       const services = { log: namedLog(log, `handler ${name}`), znodes: { watch, znodeSource } };
       return poolHost(pool, { source: threadSourceOf(source), name, options: config.options, ...place }, services);
     }

@@ -46,6 +46,7 @@ export interface HandlerOrigin {
   readonly memoryMiB: number;
   readonly pipeline: string;
   readonly pipelineNames?: readonly string[] | undefined;
+  readonly isShared?: boolean | undefined;
   readonly topic: string;
   readonly directory: string;
   /** The modules of the hook `callContext`, then those of `attemptContext`. */
@@ -172,7 +173,7 @@ function trimCaches(outbox: Outbox): void {
 }
 
 async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {
-  const { source, name, options, pipeline, pipelineNames, topic, directory } = origin;
+  const { source, name, options, pipeline, pipelineNames, isShared, topic, directory } = origin;
   const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
   await loader.loadSource(name, source);
   loader.hooks.seal();
@@ -187,7 +188,7 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   );
   const watches = new HandlerWatches(relayed.watch, { ...context, ...relayed });
   const { get } = watches;
-  const own = { ...context, pipelineNames, get, cache: threadBudget.cacheAccount() };
+  const own = { ...context, pipelineNames, isShared, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
   return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
 }

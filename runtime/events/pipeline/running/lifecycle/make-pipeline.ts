@@ -541,5 +541,5 @@ async function makeRunner(
   }
   if (handler === null) throw new Error(`pipeline ${config.name} has neither operators nor a handler`);
   const pipelineNames = [config.name, ...config.formerNames].concat(config.splitFrom ?? []);
-  return { runner: await handler.open({ ...context, pipelineNames }), states: null };
+  return { runner: await handler.open({ ...context, pipelineNames, isShared: intake.store.isShared }), states: null };
 }
