@@ -159,9 +159,10 @@ for (const role of ['guest', 'remote app'])
     await worker.publish('orders', { type: 'hang' });
     await prints('hang');
     child.kill('SIGSTOP');
-    await eventually(() => logged.includes('consumer g of topic orders loses its partitions'), PATIENCE);
+    await eventually(() => logged.includes('consumer g of topic orders keeps its partitions only until'), PATIENCE);
     assert.match((await stuckIn(worker, 'g'))?.error ?? '', /frozen/);
     assert.is(await firstValueFrom(worker.consume('orders', { group: 'g' }, ({ type }) => type)), 'hang');
+    assert.match(logged, 'consumer g of topic orders loses its partitions');
 
     child.kill('SIGCONT');
     await worker.publish('orders', { type: 'later' });
@@ -176,5 +177,17 @@ t('synchronous work on a backlog keeps its partition, although it outlasts the s
   await spawnReader({ remote }).prints('last');
   assert.not.match(logged, /loses its partitions/);
 });
+
+for (const members of [1, 2])
+  t(`one call that blocks for longer than the session timeout finishes, in a group of ${members}`, async () => {
+    const { worker, remote } = await startWorker();
+    const readers = Array.from({ length: members }, () => spawnReader({ remote }));
+    const group = async () => (await (await worker.eventLog()).groups()).find((one) => one.group === 'g');
+    await eventually(async () => (await group())?.members === members, PATIENCE);
+    await worker.publish('orders', { type: 'block', data: 1.5 * SESSION_MS });
+    await eventually(async () => (await group())?.partitions[0]?.offset === 1, PATIENCE);
+    assert.is(logged.includes('loses its partitions'), members > 1);
+    if (members === 1) assert.is(readers[0]?.output(), 'block\n');
+  });
 
 t.run();

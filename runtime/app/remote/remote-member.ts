@@ -10,6 +10,7 @@ import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { ConsumerOptions } from '../../events/topics/consume/consumer-options.ts';
 import type { DeliverySource, HoldUp } from '../../events/topics/consume/delivery-source.ts';
+import { monotonicMs } from '../../kit/clock.ts';
 import { type HttpLink, RuntimeConnectionError } from './http-link.ts';
 import { type DeliveriesPiece, type MemberStatus, type Outcome, valueIn } from './messages.ts';
 
@@ -65,6 +66,8 @@ export class RemoteMember implements DeliverySource {
   #wake: (() => void) | null = null;
   #listener = (): void => {};
   #handoverMs: number | null = null;
+  /** The longest time between two heartbeats, in any membership. It shows how long this process may block and still wake up. */
+  #longestGapMs = 0;
   #isClosed = false;
 
   constructor(link: HttpLink, topic: string, options: ConsumerOptions) {
@@ -210,14 +213,23 @@ export class RemoteMember implements DeliverySource {
   }
 
   #startHeartbeats(membership: Membership, sessionTimeoutMs: number): void {
+    let lastMs = monotonicMs();
+    const measure = (): number => {
+      this.#longestGapMs = Math.max(this.#longestGapMs, Math.round(monotonicMs() - lastMs));
+      lastMs = monotonicMs();
+      return this.#longestGapMs;
+    };
     // The first one precedes the request for handovers, so a `consume` starts no work before the process watches it.
-    this.#tell(membership, 'runtime.heartbeat', {});
+    this.#tell(membership, 'runtime.heartbeat', { longestGapMs: measure() });
     const { signal } = membership.ending;
-    const body = JSON.stringify({ member: membership.id });
+    const body = () => JSON.stringify({ member: membership.id, longestGapMs: measure() });
     // The others must not wait behind a slow commit, or behind publishes that fill the small pool of connections.
-    const beat = () => this.#link.call('runtime.heartbeat', body, { signal, isLong: true }).catch(() => {}); // another follows
+    const beat = () => this.#link.call('runtime.heartbeat', body(), { signal, isLong: true }).catch(() => {}); // another follows
     const timer = setInterval(beat, sessionTimeoutMs / HEARTBEATS_PER_SESSION).unref();
-    signal.addEventListener('abort', () => clearInterval(timer));
+    signal.addEventListener('abort', () => {
+      clearInterval(timer);
+      measure();
+    });
   }
 
   async #sendHoldUp(membership: Membership): Promise<void> {

@@ -3,6 +3,8 @@
  * `unackedMax`, and tells the reader which of them it has lost, and which partitions wait for its release.
  *
  * A frozen reader keeps its connection open. So the member leaves the group once the reader is silent for a session timeout (E431).
+ * Work that blocks the reader's event loop looks the same, and must not repeat forever. So a group's only member stays, and a reader
+ * that has woken up before gets twice the time that it took.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -44,6 +46,7 @@ export class RelayedMember implements OpenConsumer {
   #commits = 0;
   #ticker: NodeJS.Timeout | undefined;
   #silentTicks = 0;
+  #silentTicksMax = SESSION_TICKS;
   #onFinished = (): void => {};
   #finishing: Promise<boolean> | null = null;
 
@@ -91,10 +94,12 @@ export class RelayedMember implements OpenConsumer {
   }
 
   /** The first one starts the timer, because a reader of an older version sends none. */
-  onHeartbeat(): void {
+  onHeartbeat(longestGapMs: number): void {
+    const tickMs = this.#sessionTimeoutMs / SESSION_TICKS;
+    this.#silentTicksMax = Math.max(SESSION_TICKS, Math.ceil((2 * longestGapMs) / tickMs));
     this.#silentTicks = 0;
     if (this.#end !== null) return;
-    this.#ticker ??= setInterval(() => this.#onTick(), this.#sessionTimeoutMs / SESSION_TICKS).unref();
+    this.#ticker ??= setInterval(() => this.#onTick(tickMs), tickMs).unref();
   }
 
   reportHoldUp(number: number, holdUp: HoldUp): void {
@@ -140,14 +145,20 @@ export class RelayedMember implements OpenConsumer {
     if (this.#end !== null || (this.#commits === 0 && ![...this.#out.values()].some(isOpen))) this.#onFinished();
   }
 
-  #onTick(): void {
+  #onTick(tickMs: number): void {
     this.#silentTicks += 1;
-    if (this.#silentTicks <= SESSION_TICKS) return;
-    const forMs = this.#sessionTimeoutMs;
+    if (this.#silentTicks <= this.#silentTicksMax) return;
+    const forMs = Math.round((this.#silentTicks - 1) * tickMs);
     const cause = `its process was frozen or unreachable for ${forMs} ms`;
-    this.#warn(`loses its partitions, and the group gets its open events again: ${cause}`);
     const [oldest] = this.#out.keys();
     if (oldest !== undefined) this.reportHoldUp(oldest, { events: 1, forMs, error: cause });
+    if (!this.source.isAlone?.()) this.#expire(cause);
+    else if (this.#silentTicks === this.#silentTicksMax + 1)
+      this.#warn(`keeps its partitions only until another member joins: ${cause}`);
+  }
+
+  #expire(cause: string): void {
+    this.#warn(`loses its partitions, and the group gets its open events again: ${cause}`);
     this.#endWith({ error: new Error(`it has lost its partitions, because ${cause}`) });
     // The stream may be full, and would then end only when the reader wakes up.
     this.source.close().catch(() => {}); // the event log has closed

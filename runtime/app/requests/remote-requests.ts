@@ -92,7 +92,9 @@ const REQUESTS = {
   'runtime.ack': answered('traffic', { member, numbers: list(count()) }, (params) =>
     outcomeOf(() => MEMBERS.get(params.member)?.acknowledge(params.numbers) ?? params.numbers),
   ),
-  'runtime.heartbeat': answered('traffic', { member }, (params) => MEMBERS.get(params.member)?.onHeartbeat()),
+  'runtime.heartbeat': answered('traffic', { member, longestGapMs: count() }, (params) =>
+    MEMBERS.get(params.member)?.onHeartbeat(params.longestGapMs),
+  ),
   'runtime.holdUp': answered(
     'traffic',
     { member, delivery: count(), events: count(), forMs: count(), error: optional(text()) },

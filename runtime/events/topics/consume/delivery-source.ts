@@ -16,6 +16,8 @@ export interface HoldUp {
 /** A member of a group, in this process or in another. It has one reader. */
 export interface DeliverySource {
   partitions(): readonly number[];
+  /** True if the group is known to have no other member. */
+  isAlone?(): boolean;
   lag(): number;
   /** Waits for at least one delivery. Returns null once closed. Calls must not overlap. */
   pull(max: number): Promise<readonly Delivery[] | null>;

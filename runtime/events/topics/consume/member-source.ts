@@ -12,7 +12,7 @@ import type { MemberNotes } from './stuck-groups.ts';
 /** Gives pulled events the data that their schema decodes. */
 export type Decode = (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
 
-interface MemberParts extends Pick<DeliverySource, 'lag' | 'seek' | 'close'> {
+interface MemberParts extends Pick<DeliverySource, 'lag' | 'isAlone' | 'seek' | 'close'> {
   readonly member: Pick<BrokerMember, 'partitions' | 'pull' | 'isOut' | 'settle' | 'hurry' | 'onAssigned'>;
   readonly decode: Decode;
   /** Makes the member await `finish` before a rebalance takes a partition. */
@@ -57,6 +57,10 @@ export class MemberSource implements DeliverySource {
 
   partitions(): readonly number[] {
     return this.#parts.member.partitions;
+  }
+
+  isAlone(): boolean {
+    return this.#parts.isAlone?.() ?? false;
   }
 
   async pull(max: number): Promise<readonly Delivery[] | null> {
@@ -182,6 +186,7 @@ export async function joinAsSource(
     member,
     decode,
     lag: () => member.lag(),
+    isAlone: () => member.isAlone(),
     seek: (to, partition) => log.seek(topic, group, to, partition),
     close: () => member.close(),
     onLeaving: (finish) => {

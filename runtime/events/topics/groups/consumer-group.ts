@@ -167,6 +167,11 @@ export class ConsumerGroup {
     return member;
   }
 
+  /** Whether no other member, here or as a Kafka client, could take a member's partitions. */
+  hasOneMember(): boolean {
+    return this.#members.size === 1 && !this.#options.coordinator.hasClients(this.name);
+  }
+
   /** The topic has more partitions: the members get their share of them. */
   onGrown(): void {
     const { coordinator, topic, partitions } = this.#options;

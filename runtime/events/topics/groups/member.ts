@@ -24,6 +24,7 @@ interface MembersGroup {
   settled(): Promise<void>;
   afterSeeks(): Promise<void>;
   lag(): number;
+  hasOneMember(): boolean;
   lags(): readonly { readonly partition: number; readonly lag: number }[];
   leave(member: Member): Promise<void>;
 }
@@ -150,6 +151,11 @@ export class Member extends GroupMember<PartitionCursor> implements NotingSubscr
 
   lag(): number {
     return this.#options.group.lag();
+  }
+
+  /** @internal */
+  isAlone(): boolean {
+    return this.#options.group.hasOneMember();
   }
 
   lags(): readonly { readonly partition: number; readonly lag: number }[] {
