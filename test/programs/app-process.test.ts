@@ -96,6 +96,35 @@ t('work continues after SIGINT if the host listens to it and not to SIGTERM', as
   assert.equal([await script.ended, script.stdout], [0, '5 true\n'], script.stderr);
 });
 
+/** At Ctrl-C, which comes during the first of three slow calls, it only closes its server. */
+const closing = (startWork: string): string => `import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { setTimeout as pause } from 'node:timers/promises';
+import { defineJob, runsOf } from '${import.meta.resolve('threadkeeper/workflow')}';
+const server = createServer().listen(0, '127.0.0.1');
+const interrupted = once(process, 'SIGINT').then(() => server.close());
+async function work() {
+  if (server.listening) process.kill(process.pid, 'SIGINT');
+  await interrupted;
+  await pause(1000);
+  console.log('done');
+}
+const resize = defineJob({ name: 'resize', concurrency: 1, run: work });
+const app = defineApp({ handlers: [resize], config: { topics: { orders: {} } } });
+await runsOf(app, resize).start(null, { delayMs: 3_600_000 });
+${startWork}`;
+
+for (const [kind, startWork] of [
+  ['jobs', 'for (const count of [1, 2, 3]) await runsOf(app, resize).start(count);'],
+  ['events', "await app.publish('orders', [job, job, job]); app.consume('orders', { group: 'g' }, work).subscribe();"],
+] as const) {
+  t(`a host that listens only to SIGINT and closes its server ends after its ${kind}, without a stop`, async () => {
+    const host = run(closing(startWork));
+    assert.equal([await host.ended, host.stdout], [0, 'done\ndone\ndone\n'], host.stderr);
+    assert.match(host.stderr, 'SIGINT: your program handles it, so the app keeps running');
+  });
+}
+
 for (const poll of ['jobs.counts()', 'jobs.list().next()', 'app.status()']) {
   t(`a host that listens to both signals winds down at SIGINT, but work continues while it polls ${poll}`, async () => {
     const host = run(`process.on('SIGTERM', () => {});${finishing(`await ${poll}, ran === 5`)}`);

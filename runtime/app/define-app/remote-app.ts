@@ -104,6 +104,8 @@ class RemoteApp implements AppHost {
       this.#client.consumers.guestHooks = guestHooks(this.#options.plugins, log);
       if (signals !== false)
         this.#offSignals = onStopSignal({
+          log,
+          hasWork: async () => this.#client?.consumers.areBusy() === true,
           windDown: () => this.#windDown(),
           stop: async () => void (await this.stop()),
         });

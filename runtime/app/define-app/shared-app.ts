@@ -37,7 +37,7 @@ import { guestHooks } from './guest-hooks.ts';
 import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
 import { compareApps, isProduction, missingIn, outlineOf } from './second-app.ts';
-import { Shutdown } from './shutdown.ts';
+import { hasWork, Shutdown } from './shutdown.ts';
 import { hasEditsSince } from './source-edits.ts';
 import { onStopSignal } from './stop-signals.ts';
 
@@ -237,10 +237,15 @@ class SharedApp implements AppHost {
       this.#lastStopped = Number.POSITIVE_INFINITY;
     };
     return onStopSignal({
-      windDown: (signal) => {
+      log,
+      hasWork: async () => {
+        const membership = await this.#membership?.catch(() => null); // its callers have the error
+        return membership != null && hasWork(membership.joined);
+      },
+      windDown: (signal, { finishesWork }) => {
         stayStopped();
         if (this.#shutdown !== null || !this.isRunning) return;
-        const shutdown = new Shutdown();
+        const shutdown = new Shutdown(finishesWork);
         this.#shutdown = shutdown;
         log('info', `${signal}: calls are served until app.stop()`);
         this.#membership?.then((membership) => this.#windDown(membership, shutdown)).catch(() => {}); // the start has failed
@@ -256,11 +261,11 @@ class SharedApp implements AppHost {
   async #windDown(membership: Membership, shutdown: Shutdown): Promise<void> {
     const { joined, succession, inForce } = membership;
     const isCostly = isVolatile(inForce) || inForce.loaded.config.ensemble.backup !== null;
-    joined.windDown(() => shutdown.hasReaders(joined));
+    joined.windDown(() => shutdown.finishesWork || shutdown.hasReaders(joined));
     await this.#membership?.catch(() => {}); // its callers have the error
     let hasTold = false;
     for (let idleSinceMs = monotonicMs(); this.isRunning && !succession.leaving.aborted; await pause(IDLE_POLL_MS)) {
-      if (shutdown.hasRequests()) idleSinceMs = monotonicMs();
+      if (shutdown.hasRequests() || (shutdown.finishesWork && hasWork(joined))) idleSinceMs = monotonicMs();
       if (!hasTold && monotonicMs() - idleSinceMs >= HELD_UP_MS) hasTold = joined.logPendingCalls('the shutdown');
       const lingerMs = isCostly || this.#rested !== null ? LINGER_MS.long : LINGER_MS.short;
       if (monotonicMs() - idleSinceMs < lingerMs || shutdown.hasCallers(joined)) continue;

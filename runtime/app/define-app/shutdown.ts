@@ -7,16 +7,34 @@
 
 import { ServerResponse } from 'node:http';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import type { PipelineStatus } from '../../events/pipeline/base/pipeline-status.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import type { JoinedRuntime } from '../join/joined-runtime.ts';
+import { activeHandles } from './host-servers.ts';
 
 /** What might go on forever counts for this long after the signal: a new subscription, and the requests of a port that is still open. */
 const PATIENCE_MS = 30_000;
 /** A caller that has read the progress of work within this time may be polling. */
 const POLLING_MS = 1000;
 
+/** Whether work runs, is due or waits for a retry. Delays, timers and pauses may last for days, so they don't count. */
+export function hasWork({ owned, consumers }: JoinedRuntime): boolean {
+  return consumers.areBusy() || owned?.pipelines.status().pipelines.some(isAtWork) === true;
+}
+
+function isAtWork({ state, work, retrying, tasks }: PipelineStatus): boolean {
+  if (work.running > 0) return true;
+  return state !== 'paused' && !tasks?.isPaused && work.waiting + retrying + (tasks?.waiting ?? 0) > 0;
+}
+
 export class Shutdown {
   readonly #signalledMs = monotonicMs();
+  /** Whether all work continues, also if no caller waits for it. */
+  readonly finishesWork: boolean;
+
+  constructor(finishesWork: boolean) {
+    this.finishesWork = finishesWork;
+  }
 
   /** Whether a call, or an observer of a key's state, waits for the runtime. */
   hasCallers({ link, feeds }: JoinedRuntime): boolean {
@@ -34,9 +52,7 @@ export class Shutdown {
 
   /** A response that has begun does not count: it may be a stream that ends only with the runtime. */
   hasRequests(): boolean {
-    // The public ways would cost something for each request, long before any signal.
-    const handles: readonly unknown[] = Reflect.get(process, '_getActiveHandles')?.call(process) ?? [];
-    return handles.some((handle) => {
+    return activeHandles().some((handle) => {
       const { _httpMessage: response, server } = propertiesOf(handle);
       if (!(response instanceof ServerResponse) || response.headersSent) return false;
       const isOurs = response.req.url?.startsWith('/api/runtime.') === true;

@@ -8,17 +8,24 @@
  *     any other SIGHUP                nothing                it ends at once, as without us
  *
  * A host that listens to SIGINT and not to SIGTERM is a script with its own plan for Ctrl-C, such as finishing its queue. Its work continues.
+ * If it closes its server, it expects the process to end. So the apps then wind down as soon as no work is left.
  */
 
 import { constants } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { monotonicMs } from '../../kit/clock.ts';
+import type { Log } from '../../kit/logger.ts';
 import { ECHO_MS, hasTerminal, ignoreOutputErrors, isTerminalClosed, leaveClosedTerminal } from '../terminal.ts';
+import { watchPorts } from './host-servers.ts';
 
 type StopSignal = 'SIGTERM' | 'SIGINT' | 'SIGHUP';
 
 interface Listener {
-  windDown(signal: StopSignal): void;
+  readonly log: Log;
+  /** Never rejects. */
+  hasWork(): Promise<boolean>;
+  windDown(signal: StopSignal, options: { readonly finishesWork: boolean }): void;
   /** Never rejects, and stops listening before it resolves. */
   stop(): Promise<void>;
 }
@@ -28,6 +35,10 @@ const SIGNALS: readonly StopSignal[] =
   hasTerminal() && process.platform !== 'win32' ? ['SIGTERM', 'SIGINT', 'SIGHUP'] : ['SIGTERM', 'SIGINT'];
 /** `process.emit('SIGTERM')` passes no name. */
 const HANDLERS = SIGNALS.map((signal) => [signal, () => onSignal(signal)] as const);
+
+const POLL_MS = 50;
+/** Work that moves from one step to the next is not counted for a moment. So an app is idle only after this many polls. */
+const IDLE_POLLS = 10;
 
 const listeners = new Set<Listener>();
 let isWindingDown = false;
@@ -54,7 +65,9 @@ export function isShuttingDown(): boolean {
 async function onSignal(signal: StopSignal): Promise<void> {
   if (hostListensTo(signal)) {
     // Servers use SIGHUP for reloads.
-    if (signal !== 'SIGHUP' && hostListensTo('SIGTERM')) windDown(signal);
+    if (signal === 'SIGHUP') return;
+    if (hostListensTo('SIGTERM')) windDown(signal);
+    else await Promise.all(Array.from(listeners, windDownAfterWork));
     return;
   }
   if (signal === 'SIGHUP') ignoreOutputErrors();
@@ -71,7 +84,21 @@ function hostListensTo(signal: StopSignal): boolean {
 
 function windDown(signal: StopSignal): void {
   isWindingDown = true;
-  for (const listener of listeners) listener.windDown(signal);
+  for (const listener of listeners) listener.windDown(signal, { finishesWork: false });
+}
+
+async function windDownAfterWork(listener: Listener): Promise<void> {
+  const hasClosedPort = watchPorts();
+  const end = 'until you call app.stop(), or until you have closed your server and no work is left';
+  listener.log('info', `SIGINT: your program handles it, so the app keeps running ${end}`);
+  let idlePolls = 0;
+  while (idlePolls < IDLE_POLLS) {
+    await pause(POLL_MS, undefined, { ref: false });
+    idlePolls = hasClosedPort() && !(await listener.hasWork()) ? idlePolls + 1 : 0;
+    if (!listeners.has(listener)) return;
+  }
+  isWindingDown = true;
+  listener.windDown('SIGINT', { finishesWork: true });
 }
 
 function endsAtOnce(signal: StopSignal): boolean {

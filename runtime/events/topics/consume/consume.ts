@@ -103,6 +103,10 @@ class Membership implements OpenConsumer {
     host.consumers.add(this, this.#ended);
   }
 
+  isBusy(): boolean {
+    return this.#calls?.isBusy === true;
+  }
+
   /** Starts no more calls. */
   leave(): void {
     this.#leaving.abort();
@@ -219,6 +223,10 @@ class Calls {
     this.#reports = new ConsumerReports({ ...host, group: plan.options.group, hooks: () => host.consumers.hooks() });
     this.#acks = new Acks(source, host.warn);
     this.#queue = new WorkQueue(plan.options.batch ?? { max: 1, ms: 0 });
+  }
+
+  get isBusy(): boolean {
+    return this.#queue.size + this.#uncommitted > 0;
   }
 
   /** Resolves once the last call is committed. @throws the first failure */

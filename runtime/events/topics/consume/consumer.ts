@@ -122,7 +122,8 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     // Makes RxJS's `from(consumer)` use the observable. Otherwise `from` would use the iterator, and we would mistake it for a loop
     // that finishes each event before it takes the next.
     Object.defineProperty(this, observable, { value: () => this.deliveries$ });
-    consumers.add({ isWork: false, finish: () => (this.#finishing ??= this.#finish()) }, source.ended);
+    const isBusy = (): boolean => this.#open.size > 0;
+    consumers.add({ isWork: false, isBusy, finish: () => (this.#finishing ??= this.#finish()) }, source.ended);
     source.onChange(() => {
       for (const delivery of this.#open) if (!source.isOut(delivery)) this.#open.delete(delivery);
       this.#checkIdle();

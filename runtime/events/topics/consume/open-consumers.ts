@@ -5,6 +5,8 @@ import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 export interface OpenConsumer {
   /** Whether it belongs to a `consume`, whose work may call the runtime. */
   readonly isWork: boolean;
+  /** Whether this process is working on one of its events. */
+  isBusy?(): boolean;
   /**
    * Starts no more events, and waits until the started ones are committed. Idempotent, and never rejects.
    * @returns false if its `stopTimeoutMs` has passed first
@@ -24,6 +26,10 @@ export class OpenConsumers {
   /** The hooks that see the consumers' attempts. */
   hooks(): HookTable | Promise<HookTable> | undefined {
     return this.ownerHooks() ?? this.guestHooks?.();
+  }
+
+  areBusy(): boolean {
+    return [...this.all].some((consumer) => consumer.isBusy?.());
   }
 
   add(consumer: OpenConsumer, ended: Promise<unknown>): void {
