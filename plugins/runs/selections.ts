@@ -1,12 +1,17 @@
 /** Finds the runs that a selection matches, and sends each of them a cancel or a retry. */
 
 import type { CancelOptions, RetryRunOptions, RunSelection } from './arguments.ts';
+import { within } from './await-result.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
 import { LABELS_OF_PHASE } from './counts.ts';
 import type { RunQueries } from './run-queries.ts';
 import type { RunPhase, WorkflowRun } from './run-state.ts';
 
 const COMMANDS_AT_ONCE = 200;
+/** Bounds the memory of commands that wait for their responses. */
+const OPEN_BATCHES_MAX = 50;
+/** After this time without a batch's responses, we ask whether it is handled. */
+const RESPONSE_WAIT_MS = 500;
 const COMMAND_TIMEOUT_MS = 3_600_000;
 
 type Selected = readonly [key: string, Conditions];
@@ -49,11 +54,25 @@ export async function commandAll(
   const send = ([key, conditions]: Selected) =>
     queries.request(key, type, { ...conditions, undo, version, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
   let count = 0;
+  // A batch that has failed stays in here, so the next wait throws its error.
+  const open = new Set<Promise<void>>();
   for await (const batch of inBatches(selected)) {
-    const replies = await Promise.all(batch.map(send));
-    count += replies.filter(Boolean).length;
+    const responded = Promise.all(batch.map(send)).then((replies) => {
+      count += replies.filter(Boolean).length;
+      open.delete(responded);
+    });
+    open.add(responded);
+    await untilHandled(queries, Promise.all(open));
+    if (open.size === OPEN_BATCHES_MAX) await Promise.race(open);
   }
+  await Promise.all(open);
   return count;
+}
+
+/** With `backup.acknowledge`, responses wait for the backup. During its outage, the next batch must take effect all the same. */
+async function untilHandled({ runtime, pipeline }: RunQueries, responses: Promise<unknown[]>): Promise<void> {
+  if (await within(RESPONSE_WAIT_MS, undefined, () => responses)) return;
+  await Promise.race([responses, runtime.catchUp(pipeline).catch(() => responses)]);
 }
 
 async function* inBatches(selected: AsyncIterable<Selected>): AsyncIterable<readonly Selected[]> {

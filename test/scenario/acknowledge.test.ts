@@ -162,6 +162,23 @@ for (const role of ['owner', 'guest', 'remote'] as const) {
   );
 }
 
+t('in an outage, the cancel of a selection reaches more runs than one batch has', async () => {
+  const [port = 0] = await findFreePorts(1);
+  const worker = appOn('worker', { ensemble: { ui: { port, password: 'secret' } } });
+  await worker.start();
+  const web = appOn('web', { remote: { url: `http://127.0.0.1:${port}`, password: 'secret' } });
+  for (const app of [worker, web]) {
+    const mails = runsOf(app, mail);
+    await Promise.all(Array.from({ length: 250 }, () => mails.start(null, { delayMs: HOUR_MS })));
+    fails = isMoment;
+    const cancelled = mails.cancel({});
+    await eventually(async () => (await waitingCalls(worker)) === 250);
+    assert.is((await mails.counts()).delayed, 0);
+    fails = () => false;
+    assert.is(await cancelled, 250);
+  }
+});
+
 t('the backup has each event when its publish resolves, and calls share moments', async () => {
   const app = appOn('worker');
   await app.start();
