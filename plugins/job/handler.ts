@@ -21,6 +21,7 @@ import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { isOwned } from '../runs/owner.ts';
 import { copyOfParsed } from '../runs/plain-json.ts';
+import { repliesForReplaced } from '../runs/replaced-child.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { check, type SchemaOutput, writeOutput } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
@@ -34,7 +35,7 @@ import { load, loadNow } from './load.ts';
 import { awaitEnd, noteOwner } from './parent.ts';
 import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, TASKS, taskNameOf } from './record.ts';
-import { originalOf } from './repeats.ts';
+import { originalOf, startsOf } from './repeats.ts';
 import { outcomeOf, replyOf } from './replies.ts';
 import { reportEnds } from './reports.ts';
 import type { Turn } from './turn.ts';
@@ -71,6 +72,17 @@ export class JobHandler {
   }
 
   handle(event: CloudEvent, call: Call): Result {
+    const mayBeReplaced = isOwned(event) && call.state !== undefined;
+    return mayBeReplaced ? this.#unlessReplaced(event, call) : this.#onEvent(event, call);
+  }
+
+  async #unlessReplaced(event: CloudEvent, call: Call): Promise<TypedResult> {
+    const { record } = await load(call, 'without result');
+    const replies = await repliesForReplaced(startsOf(record ?? {}), call);
+    return replies === undefined ? await this.#onEvent(event, call) : { replies };
+  }
+
+  #onEvent(event: CloudEvent, call: Call): Result {
     const { pipeline, pipelineNames = [pipeline] } = this.#context;
     if (event.type === this.#definition.startOn) return this.#onStart(event, call);
     if (isCommand(event) && !isCommandFor(call, pipelineNames)) return {};

@@ -68,7 +68,7 @@ export function answerRepeat(turn: Turn, job: Job, input: StartInput): boolean {
     turn.warnings.push(reusedIdWarning(event));
   if (original.run === job.number) rejoin(turn, job, input);
   else if (original.run === record.next?.number) addCaller(turn, record.next, input.caller);
-  else if (event.workflowcall === 'retry') return false;
+  else if (event.workflowcall === 'retry' && !hasChosenKey(event)) return false;
   else refuse(turn, input, 'it was sent before, and its run has been replaced');
   return true;
 }

@@ -5,7 +5,7 @@ import { type Askers, repliesWith } from '../runs/callers.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { errorOf, recordIn } from '../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
-import { INTERRUPTED_JOB, isOwned, NOTICES } from '../runs/owner.ts';
+import { interruption, isOwned, NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
 import type { ErrorRecord } from '../runs/run-state.ts';
 import { holdsWorkflow, isExhausted } from './actions.ts';
@@ -19,7 +19,7 @@ export function outcomeOfJob(job: Job): RunOutcome {
   const { phase: status, number: run, error, result } = job;
   if (!isEnd(status)) return { status: 'open', run };
   const ended = { status, run, attempt: job.run?.attempts };
-  if (status === 'cancelled') return { ...ended, error };
+  if (status === 'cancelled') return { ...ended, error, ...(isInterruptedChild(job) && { isInterrupted: true }) };
   if (status === 'failed') return { ...ended, error, failure: failureOfJob(job), stack: job.run?.stack };
   return { ...ended, value: result?.value, entry: result?.entry };
 }
@@ -64,11 +64,14 @@ function failureForCallers(job: Job): RequestError {
   return Object.assign(new RequestError(reason, job.error ?? 'failed'), { cause });
 }
 
-function cancelForCallers({ start, run, error = 'cancelled' }: Job): RequestError {
-  const cancel = new RequestError('cancelled', error);
-  if (isOwned(start.event) && run?.isUncertain)
-    cancel.cause = errorOf({ name: INTERRUPTED_JOB, message: 'it may have had its effect' });
+function cancelForCallers(job: Job): RequestError {
+  const cancel = new RequestError('cancelled', job.error ?? 'cancelled');
+  if (isInterruptedChild(job)) cancel.cause = interruption();
   return cancel;
+}
+
+function isInterruptedChild({ start, run }: Job): boolean {
+  return isOwned(start.event) && run?.isUncertain === true;
 }
 
 /** Replies to those whose jobs have ended. Call it once the record's large values have their entries. */

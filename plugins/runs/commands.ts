@@ -48,6 +48,8 @@ export interface RunOutcome {
   readonly stack?: string | undefined;
   /** For a job: the number of its last attempt. */
   readonly attempt?: number | undefined;
+  /** For a cancelled job that is a child: an attempt may have had its effect. */
+  readonly isInterrupted?: true | undefined;
   readonly value?: unknown;
   /** The outcome is too large for a reply, and is in this entry. */
   readonly entry?: string | undefined;

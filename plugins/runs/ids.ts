@@ -6,6 +6,7 @@
 import * as crypto from 'node:crypto';
 import { unescape as unescaped } from 'node:querystring';
 import { type CloudEvent, type Delivery, emitIdOf } from '../../core/hooks/index.ts';
+import { CHOSEN_KEY } from './owner.ts';
 import type { WorkflowRun } from './run-state.ts';
 
 /** How many starts a key remembers, and how many other events. */
@@ -30,12 +31,20 @@ export function causeOfRun({ topic, offset, event }: Delivery): string {
   return digestOf(emitIdOf(event, topic) ?? event.time ?? offset);
 }
 
+export interface StartId extends Pick<CloudEvent, 'source' | 'id'> {
+  readonly redriveof?: unknown;
+  readonly workflowowned?: unknown;
+  readonly withdrawid?: unknown;
+}
+
+export function startIdOf({ source, id, redriveof, workflowowned, withdrawid }: CloudEvent): StartId {
+  return { source, id, redriveof, workflowowned, withdrawid };
+}
+
 /** Recognizes a start that is sent again, or redriven. */
-export function identityOf({
-  source,
-  id,
-  redriveof,
-}: Pick<CloudEvent, 'source' | 'id'> & { readonly redriveof?: unknown }): string {
+export function identityOf({ source, id, redriveof, workflowowned, withdrawid }: StartId): string {
+  // The parent's cancel has this id too. Unlike the source, it stays if the parent's pipeline is renamed.
+  if (workflowowned === CHOSEN_KEY) return String(withdrawid);
   return digestOf(source, redriveof ?? id);
 }
 

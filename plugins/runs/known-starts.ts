@@ -5,7 +5,7 @@
  * Most keys get one start, and its run has that event anyway. So the list is stored only from a key's second start on.
  */
 
-import { IDS_MAX, identityOf } from './ids.ts';
+import { IDS_MAX, identityOf, type StartId } from './ids.ts';
 
 /** Why a start has led to no run. */
 export const DROP_REASONS = {
@@ -15,7 +15,6 @@ export const DROP_REASONS = {
 } as const;
 
 export type DropReason = keyof typeof DROP_REASONS;
-export type StartId = Parameters<typeof identityOf>[0];
 
 /** The oldest first. Up to data format 11, a start had only its first three fields. */
 export type KnownStarts = readonly StoredStart[];
@@ -48,8 +47,11 @@ export function withStart(
   return [...starts, stored].slice(-IDS_MAX);
 }
 
-export function findStart({ starts, event, number = 0 }: KeyStarts, start: StartId): KnownStart | undefined {
-  const identity = identityOf(start);
+export function findStart(key: KeyStarts, start: StartId): KnownStart | undefined {
+  return findIdentity(key, identityOf(start));
+}
+
+export function findIdentity({ starts, event, number = 0 }: KeyStarts, identity: string): KnownStart | undefined {
   if (event !== undefined && identity === identityOf(event)) return { run: number };
   const stored = starts?.findLast(([known]) => known === identity);
   if (stored === undefined) return undefined;

@@ -17,6 +17,9 @@ export const NOTICES = { held: 'HeldChild', resumed: 'ResumedChild', failedJob: 
 /** The name of the cause with which a cancelled job says that an attempt may have had its effect. */
 export const INTERRUPTED_JOB = 'InterruptedJob';
 
+/** The name of the cause with which a key says that it no longer knows how a replaced child has ended. */
+export const FORGOTTEN_CHILD = 'ForgottenChild';
+
 /** Why a child that is ending holds its parent. */
 export const PAUSED = 'its pipeline is paused, so it cannot end. Both continue once you resume it';
 
@@ -40,6 +43,10 @@ export function keyIsTaken(to: string | null, by: keyof typeof TAKEN): LaterRepl
   const message = TAKEN_TEXTS[by];
   const cause = errorOf({ name: TAKEN[by], message });
   return { to, error: Object.assign(new RequestError('cancelled', message), { cause }) };
+}
+
+export function interruption(): Error {
+  return errorOf({ name: INTERRUPTED_JOB, message: 'it may have had its effect' });
 }
 
 export function isOwned(event: CloudEvent | undefined): boolean {

@@ -6,8 +6,8 @@
 import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
 import { COMMANDS, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
-import { identityOf } from './ids.ts';
-import { DROP_REASONS, findStart, type KeyStarts, type StartId } from './known-starts.ts';
+import { identityOf, type StartId, startIdOf } from './ids.ts';
+import { DROP_REASONS, findStart, type KeyStarts } from './known-starts.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf, type RunPosition } from './position.ts';
 import { type RunActions, type RunRow, rowOf } from './run-row.ts';
@@ -125,7 +125,7 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
     if (status === 'cancelled') return { value: { status, run: 0, error } satisfies RunOutcome };
   }
   const last = starts.at(-1);
-  const wanted = asked ?? { start: last && { source: last.source, id: last.id, redriveof: last.redriveof } };
+  const wanted = asked ?? { start: last && startIdOf(last) };
   const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
   return readOutcome(reader, key, wanted);

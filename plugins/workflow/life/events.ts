@@ -2,7 +2,9 @@
 
 import type { CloudEvent } from '../../../core/hooks/index.ts';
 import { storedAtMsOf } from '../../runs/commands.ts';
+import { isOwned } from '../../runs/owner.ts';
 import { showsRefusal } from '../../runs/refused-start.ts';
+import { repliesForReplaced } from '../../runs/replaced-child.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import { askForResult } from '../earlier-releases/result-requests.ts';
@@ -13,7 +15,7 @@ import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
 import { obeyParent } from './parent.ts';
 import { proceed } from './proceed.ts';
 import { rememberEvent, skipRepeat } from './repeats.ts';
-import { keepsEventForNext, recordStart } from './starts.ts';
+import { keepsEventForNext, recordStart, startsOf } from './starts.ts';
 import type { Turn } from './turn.ts';
 
 export async function takeEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Promise<void> {
@@ -53,6 +55,7 @@ export function reportIgnored({ type }: CloudEvent, warn: Warn): void {
 /** @returns false for an event that the run has to keep for a wait */
 async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Promise<boolean> {
   if (skipRepeat(turn, event)) return true;
+  if (isOwned(event) && (await answerForReplaced(turn, call))) return true;
   const { run, workflow, warn } = turn;
   const input = inputOf(call, workflow, run.phase);
   switch (input.type) {
@@ -80,6 +83,12 @@ async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Pr
       reportIgnored(event, warn);
       return true;
   }
+}
+
+async function answerForReplaced(turn: Turn, call: HandlerCall): Promise<boolean> {
+  const replies = await repliesForReplaced(startsOf(turn.run), call);
+  turn.replies.push(...(replies ?? []));
+  return replies !== undefined;
 }
 
 async function continueAfter(turn: Turn, { type }: CloudEvent): Promise<void> {

@@ -18,6 +18,7 @@ import {
   DROP_REASONS,
   findOriginal,
   findStart,
+  type KeyStarts,
   type KnownStart,
   type KnownStarts,
   NEVER_HANDLED_MS,
@@ -57,7 +58,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
     if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) cancelOpenRun(turn, cancelText(workflow.cancelOn));
     return addCaller(turn, caller, event);
   }
-  const starts = { starts: run.extras.starts, event: run.start?.event, number: head.number };
+  const starts = startsOf(run);
   const original = findOriginal(starts, event, run.nowMs - workflow.keepMs);
   if (original !== undefined && answerRepeat(turn, original, event, caller)) return;
   if (isKeyTaken(turn, event)) {
@@ -72,6 +73,10 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   // A request gets its outcome as its reply.
   if (caller === null) rememberJoin(run, event, caller);
   join(turn, event, caller);
+}
+
+export function startsOf({ extras, start, head }: Run): KeyStarts {
+  return { starts: extras.starts, event: start?.event, number: head.number };
 }
 
 /** A child neither joins another run, nor lets others join it. */

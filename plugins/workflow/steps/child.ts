@@ -19,11 +19,12 @@ import type { RunPlugin } from '../../runs/definition.ts';
 import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, UsageError } from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
 import { faultInOptions } from '../../runs/options.ts';
-import { CHOSEN_KEY, INTERRUPTED_JOB, NOTICES, TAKEN } from '../../runs/owner.ts';
+import { CHOSEN_KEY, FORGOTTEN_CHILD, INTERRUPTED_JOB, NOTICES, TAKEN } from '../../runs/owner.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import type { ChildOptions } from '../context.ts';
 import type { Replay } from '../replay/replay.ts';
+import { undoesSteps } from '../stored/phases.ts';
 import type { ChildAddress, ChildStop, StoredStep, TaskData } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
 import { addressOfChild, causeIn, childIdOf } from './ids.ts';
@@ -38,6 +39,7 @@ const RESPONSE_WAIT_MS = 30_000;
 /** How long a parent waits before it asks for a taken key again. The wait doubles. */
 const KEY_WAIT_MS = { first: 1000, max: 60_000 } as const;
 const TIMED_OUT = 'it did not end within its timeoutMs, and was cancelled';
+const UNDO_ADVICE = 'A retry runs its undo, which gets undefined';
 const NO_RESPONSE =
   'it has not responded to its cancel. Its pipeline is paused, missing or behind, and both continue once that runs';
 
@@ -172,6 +174,8 @@ function onStopped(run: Run, record: StoredStep, stop: ChildStop, { result, erro
   if (error === undefined || mayHaveFinished(error)) {
     stop.hasFinished = true;
     record.result = result;
+    const { name, message } = propertiesOf(error?.cause);
+    if (name === FORGOTTEN_CHILD) run.hold(record, { error: `${message}. ${UNDO_ADVICE}` });
   } else if (error.code === 'failed' || error.code === 'cancelled') {
     record.hasNoEffect = true;
     close(run, record);
@@ -243,6 +247,10 @@ function sendCancel(run: Run, record: StoredStep, stop: ChildStop): void {
 }
 
 function undoFinished(run: Run, record: StoredStep, undoer: Step | undefined): void {
+  // A child whose outcome is unknown holds the run only if an undo depends on it.
+  const willBeUndone = undoer !== undefined || (record.hasUndo && undoesSteps(run.head));
+  if (run.held.has(record) && willBeUndone) return;
+  if (record.heldIn !== undefined) run.release(record);
   run.commitUndo(record);
   if (record.undo?.task !== undefined && !run.head.skipsUndo) return;
   if (undoer === undefined || record.undo?.status === 'done') return close(run, record);

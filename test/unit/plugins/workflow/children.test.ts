@@ -644,6 +644,125 @@ t('a job with a key waits for the open job of that key, also after a cancelled c
   assert.equal([(await parent()).result, effects], ['label ada', ['label bob', 'label ada']]);
 });
 
+const pack = (who: unknown) => (who === 'child' ? slow('parcel') : who);
+const PARCELS: Readonly<Record<string, RunPlugin>> = {
+  job: defineJob({ name: 'parcel', retry, run: ({ data }) => pack(data) }),
+  workflow: defineWorkflow({
+    name: 'parcel',
+    version: 1,
+    restart: true,
+    retry,
+    run: ({ data }, { step }) => step('pack', () => pack(data)),
+  }),
+};
+
+for (const [kind, parcel] of Object.entries(PARCELS)) {
+  const parcels = () => runsOf(topology, parcel);
+  const sendsParcel: Code = async (context) => {
+    await undoable(context, 'charge');
+    await context.child('send', parcel, 'child', { key: 'p', undo: (result) => act(`undo ${result}`) });
+    await context.sleep('returns', HOUR);
+  };
+  const openParcel = () => open(sendsParcel, undefined, [], [order, parcel]);
+
+  /** After the pause, the parent handles its cancel before the child's reply. */
+  async function cancelLate(meanwhile: () => Promise<unknown>): Promise<void> {
+    await openParcel();
+    await topology.pause('order');
+    await orders().cancel(KEY);
+    await meanwhile();
+    await after(parcels().start('other', { key: 'p' }));
+    await after(Promise.resolve(topology.resume('order')));
+  }
+
+  t(`a ${kind} with a key is undone if it has finished and is replaced before its cancel arrives`, async () => {
+    await cancelLate(() => topology.advance(20_000));
+    assert.equal(effects, ['charge', 'parcel', 'undo parcel', 'undo charge']);
+    assert.is(await parcels().result('p'), 'other');
+  });
+
+  t(`a replaced ${kind} that was cancelled without an effect is not undone`, async () => {
+    await cancelLate(async () => {
+      down.add('parcel');
+      await topology.advance(20_000);
+      await after(parcels().cancel('p'));
+    });
+    assert.equal(effects, ['charge', 'undo charge']);
+  });
+
+  t(`a replaced ${kind} that a cancel has reached during its work is undone`, async () => {
+    await cancelLate(() => after(parcels().cancel('p'), 20_000));
+    assert.equal(effects.slice(2), [kind === 'job' ? 'undo undefined' : 'undo parcel', 'undo charge']);
+  });
+
+  for (const wayOut of ['retry', 'cancel'])
+    t(`a replaced ${kind} whose outcome is gone holds its parent until a ${wayOut}`, async () => {
+      await cancelLate(async () => {
+        await topology.advance(20_000);
+        await after(parcels().start('other', { key: 'p' }), HOUR);
+      });
+      await restart([order, parcel]);
+      assert.match((await parent()).error ?? '', /is held: .*no longer knows how it ended/);
+      await after(wayOut === 'retry' ? orders().retry(KEY) : orders().cancel(KEY, { undo: false }));
+      const expected = wayOut === 'retry' ? ['cancelled', 'undo undefined', 'undo charge'] : ['cancelled'];
+      assert.equal([(await parent()).status, ...effects.slice(2)], expected);
+    });
+
+  t(`a ${kind} with a key is cancelled when its parent is erased, and the key takes the next child`, async () => {
+    await open(sendsParcel, undefined, ['parcel'], [order, parcel]);
+    await after(topology.erase({ prefix: 'acme/' }), 20_000);
+    assert.is((await parcels().get('p'))?.status, 'cancelled');
+    down.clear();
+    await after(start(), 2 * HOUR);
+    assert.equal([(await parent()).status, effects], ['done', ['charge', 'charge', 'parcel']]);
+  });
+
+  t(`an erase frees the key for a ${kind}, and an erase of that child fails its parent`, async () => {
+    await open(
+      (context) => context.sleep('soon', 5000).then(() => sendsParcel(context)),
+      undefined,
+      [],
+      [order, parcel],
+    );
+    await after(parcels().start('other', { key: 'p', delayMs: HOUR }), 5000);
+    assert.is((await parent()).status, 'held');
+    await after(topology.erase('p'), 5000);
+    assert.is((await parcels().get('p'))?.event?.data, 'child');
+    await after(topology.erase('p'));
+    assert.equal([(await parent()).status, await parcels().get('p')], ['failed', undefined]);
+  });
+
+  t(`a ${kind} with a key stays with its parent when both pipelines are renamed`, async () => {
+    await open(sendsParcel, undefined, ['parcel'], [order, parcel]);
+    await topology.advance(20_000);
+    const { clock, znodes } = topology;
+    await topology.close();
+    const pipelines = [
+      { name: 'purchase', formerly: 'order', topic: 'order', handler: order },
+      { name: 'packet', formerly: 'parcel', topic: 'parcel', handler: parcel },
+    ];
+    topology = await testTopology({ propagator: 'log', pipelines, clock, znodes, seed: ++starts });
+    await after(parcels().start('other', { key: 'p', id: 'other' }));
+    await assert.rejects(parcels().result('p', { id: 'other' }), /shares its run with nobody/);
+    down.clear();
+    await after(orders().retry(KEY), 20_000);
+    await after(orders().cancel(KEY));
+    assert.equal(effects, ['charge', 'parcel', 'undo parcel', 'undo charge']);
+  });
+
+  t(`a parent's retry does not repeat a ${kind} that has ended and is replaced meanwhile`, async () => {
+    await open(sendsParcel, undefined, ['parcel'], [order, parcel]);
+    await topology.advance(20_000);
+    down.clear();
+    await topology.pause('parcel');
+    await parcels().cancel('p');
+    await parcels().start('other', { key: 'p' });
+    await after(orders().retry(KEY));
+    await after(Promise.resolve(topology.resume('parcel')), 60_000);
+    assert.equal([(await parent()).status, effects], ['failed', ['charge', 'undo charge']]);
+  });
+}
+
 t('a key that is no string holds the parent', async () => {
   await open(({ child }) => child('ship', shipping, null, { key: unchecked(17) }));
   assert.match((await parent()).error ?? '', /needs a string that is not empty for key/);

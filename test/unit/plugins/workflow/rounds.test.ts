@@ -140,6 +140,39 @@ t('unread events keep their order and their ids, also through a restart', async 
   assert.not.match(log(), /other data|without reading/);
 });
 
+t('an erase leaves nothing of any round, and the key then begins with its first', async () => {
+  await open(threeRounds);
+  await after(plans().send('ada', 'note', 'unread'), 1000);
+  assert.is((await get()).round, 2);
+  await after(topology.erase('ada'), 5000);
+  assert.equal([effects.length, (await topology.erase({ prefix: 'ada' }, { dryRun: true })).found?.count], [2, 0]);
+  await after(plans().start(1, { key: 'ada', id: 'first' }));
+  const { round, early, steps } = await get();
+  assert.equal([round, early, steps.length], [undefined, [], 2]);
+});
+
+t('an erased parent cancels its child in a later round', async () => {
+  await open(threeRounds);
+  await after(runsOf(topology, owner).start(null, { key: 'o' }), 1500);
+  const key = (await runsOf(topology, owner).get('o'))?.steps[0]?.child?.key;
+  await after(topology.erase('o'), 5000);
+  const { status, round } = await get(key);
+  assert.equal([status, round], ['cancelled', 2]);
+});
+
+t('rounds continue after a rename, with their parent and their known starts', async () => {
+  await open(threeRounds);
+  await after(runsOf(topology, owner).start(null, { key: 'o' }), 1500);
+  const { clock, znodes } = topology;
+  await topology.close();
+  const pipelines = [{ name: 'tariff', formerly: 'plan', topic: 'plan', handler: plan }];
+  topology = await testTopology({ propagator: 'log', handlers: [owner], pipelines, clock, znodes, seed: ++seed });
+  await topology.advance(5000);
+  await after(plans().start(1, { key: 'ada', id: 'first' }), 5000);
+  assert.equal([(await get()).round, await runsOf(topology, owner).result('o')], [3, 'ended']);
+  assert.equal([effects.length, new Set(effects).size], [6, 6]);
+});
+
 const lingering: Code = async (n, context) => {
   await charge(n, context);
   if (n === 2) return (await context.waitFor('quit')).data;
