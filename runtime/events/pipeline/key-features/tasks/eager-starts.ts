@@ -103,7 +103,8 @@ export class EagerStarts implements CommitPart {
     }
     if (commit.result.tasks === undefined) return false;
     const task = this.#eagerTaskOf(commit);
-    if (task === null) {
+    const hasSlot = this.#options.freeSlots() > this.#waiting.size;
+    if (task === null || (!hasSlot && this.#isAwaited(commit))) {
       this.#storedWaiting.add(commit);
       return false;
     }
@@ -167,17 +168,17 @@ export class EagerStarts implements CommitPart {
     this.#slotWait.onTaskBegun(elapsedMs);
     const start = this.#waiting.get(key);
     if (start?.task.ref !== ref) return;
-    start.untilMs = elapsedMs + (this.#isAwaited(start) ? HOLD_MS.short : HOLD_MS.long);
+    const isShort = this.#isAwaited(start.commit) || this.#options.intake.store.isObserved(key);
+    start.untilMs = elapsedMs + (isShort ? HOLD_MS.short : HOLD_MS.long);
     this.#firstEndMs = Math.min(this.#firstEndMs, start.untilMs);
     this.#waiting.delete(key);
     this.#begun.set(key, start);
   }
 
-  /** Whether a caller, an observer or a timer waits for the held result. */
-  #isAwaited({ commit, task }: HeldStart): boolean {
-    const { intake, seams } = this.#options;
+  /** Whether a caller or a timer waits for the held result. */
+  #isAwaited(commit: Commit): boolean {
+    const { seams } = this.#options;
     if (commit.result.replies?.some((reply) => !reply.isLater)) return true;
-    if (intake.store.isObserved(task.key)) return true;
     const timerMs = dueMsOf(recordOf(commit) ?? null);
     if (timerMs === null) return false;
     // Timers are set in wall time.
@@ -189,8 +190,8 @@ export class EagerStarts implements CommitPart {
   storeOverdue(elapsedMs: number): void {
     const { intake, freeSlots } = this.#options;
     if (this.#waiting.size > 0 && !this.#mayWait(elapsedMs)) for (const key of this.#waiting.keys()) this.store(key);
-    // With more slots than credits, running calls would keep the next events unread.
-    const needsCredits = this.#begun.size > intake.settings.inFlightMax / 2 && !intake.hasRoom && freeSlots() > 0;
+    // With more slots than credits, or with large events, running calls would keep the next events unread.
+    const needsCredits = this.#begun.size > intake.scheduler.credits / 2 && !intake.hasRoom && freeSlots() > 0;
     if (needsCredits) this.#endHolds(Infinity);
     else if (elapsedMs >= this.#firstEndMs) this.#endHolds(elapsedMs);
   }

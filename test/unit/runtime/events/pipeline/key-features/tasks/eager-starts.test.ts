@@ -185,6 +185,16 @@ t('a running eager task is stored before a seek can skip its event', async () =>
   await rig.pipelines.seekAlone(async () => assert.is(await stateOf('a'), 'started a'));
 });
 
+t('a result with a reply does not wait for a slot behind a flood', async () => {
+  const { rig, clock } = await withEagerTasks(lasting(4), { settings: { concurrency: 1 } });
+  const replies: unknown[] = [];
+  await rig.publish(keys(100));
+  const event = { type: 'accept', partitionkey: 'asked', data: { more: { reply: 'accepted' } } };
+  void rig.pipelines.request('in', event, { timeoutMs: 60_000 }).then((reply) => replies.push(reply));
+  await clock.advance(25);
+  assert.equal(replies, ['accepted']);
+});
+
 const STORED_AT_ONCE: Record<string, Run> = {
   checkpoints: async ({ checkpoint, clock }) => await checkpoint(1).then(() => clock.wait(10, NEVER)),
   writes: async ({ write, clock }) => await Promise.resolve(write('chunk')).then(() => clock.wait(10, NEVER)),
