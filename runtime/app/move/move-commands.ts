@@ -230,7 +230,9 @@ class MoveOfAll {
     const target = await route.open();
     for (const { group } of await source.groups()) {
       if (await target.hasMembers(group))
-        throw new RangeError(`group ${group} has members at ${target.name}: stop them first`);
+        throw new RangeError(
+          `group ${group} has members at ${target.name}: stop them first. A killed process stays a member until its session expires`,
+        );
     }
     const copy = new TopicCopy({ ...this.#context, source, target });
     for await (const progress of copy.check()) yield { ...progress, topic };

@@ -170,6 +170,12 @@ const FAILURE_EXCUSES: readonly FailureExcuse[] = [
     says: NO_RESPONSE,
     when: (history, failure) => !history.isAlone && outagesOf(history).some((outage) => overlap(outage, failure)),
   },
+  {
+    name: 'a move while a dead process is still in its group',
+    says: /has members at/,
+    when: ({ troubles }, failure) =>
+      troubles.some((one) => one.kind === 'death' && overlap(one, { ...failure, began: failure.began - SESSION_MS })),
+  },
   { name: 'no response from a dead process', says: NO_RESPONSE, when: meetsDeathOfPeer },
 ];
 

@@ -281,11 +281,22 @@ export class ConsumerGroup {
       const committed = await this.#committedAt(one, place);
       // No later seek could bring back a waiting event that has left the topic.
       const keptBelow = place === 'end' ? 0 : await one.latestStart();
+      this.#warnOfRemoved(one, keptBelow);
       const sought = { ...committed, seek: this.#offsets.nextSeek(one.index), ...(keptBelow > 0 ? { keptBelow } : {}) };
       if (place === 'end' || (await this.#skipsUnread(one, sought.offset))) return sought;
       const before = this.#offsets.known(one.index)?.committed ?? {};
       return { ...sought, seeksBack: afterSeekBack(before, { ...sought, topicId: one.topicId }) };
     });
+  }
+
+  /** A member may have had these events in memory. After the seek, no read meets their gap, so nothing else would report it. */
+  #warnOfRemoved({ topic, index }: Partition, start: number): void {
+    const from = this.notes.positionOf(index)?.offset ?? start;
+    if (from >= start) return;
+    const removed = `retention removed offsets ${from} to ${start - 1} before all of them were handled`;
+    this.#options.seams.log.warn(
+      `group ${this.name}: ${topic}/${index}: ${removed}, and a seek cannot bring them back`,
+    );
   }
 
   /** Whether an event lies between the last settled one and the offset. Markers of transactions have offsets too. */

@@ -168,11 +168,18 @@ export class EagerStarts implements CommitPart {
     this.#slotWait.onTaskBegun(elapsedMs);
     const start = this.#waiting.get(key);
     if (start?.task.ref !== ref) return;
-    const isShort = this.#isAwaited(start.commit) || this.#options.intake.store.isObserved(key);
-    start.untilMs = elapsedMs + (isShort ? HOLD_MS.short : HOLD_MS.long);
+    start.untilMs = elapsedMs + this.#holdMsOf(start);
     this.#firstEndMs = Math.min(this.#firstEndMs, start.untilMs);
     this.#waiting.delete(key);
     this.#begun.set(key, start);
+  }
+
+  #holdMsOf({ commit, task }: HeldStart): number {
+    const { store, topic } = this.#options.intake;
+    if (this.#isAwaited(commit) || store.isObserved(task.key)) return HOLD_MS.short;
+    // If the disk fills up during the hold, the call has to be repeated.
+    if (topic.propagator.diskGate?.problemAt('tight')) return HOLD_MS.short;
+    return HOLD_MS.long;
   }
 
   /** Whether a caller or a timer waits for the held result. */

@@ -316,7 +316,10 @@ export class Tasks implements LeavingTasks {
 
   onDropped(reason: string): void {
     this.eager.storeAll();
-    this.#revoke(({ home, ref }) => !this.#isOwn(home) && !this.#detached.has(ref), reason);
+    const isLost = ({ home, ref }: StoredTask): boolean => !this.#isOwn(home) && !this.#detached.has(ref);
+    const count = this.attempts.running.filter((task) => isLost(task) && this.attempts.isBusyAsOwner(task.ref)).length;
+    if (count > 0) this.#options.seams.log.warn(`${count} running tasks are aborted, and may run again: ${reason}`);
+    this.#revoke(isLost, reason);
   }
 
   /** Ends the keys' tasks, and starts none of them while their records are removed. @param keys  null once that is over */

@@ -211,6 +211,18 @@ t('what retention has removed before a member came to it is told, once and exact
   assert.equal(lines, [told]);
 });
 
+t('a seek names the unhandled events that retention has removed', async () => {
+  const { log, lines } = await begin(0);
+  const topic = await log.openTopic('short', { ...TOPIC_DEFAULTS, retentionBytes: 20_000, segmentBytes: 20_000 });
+  const member = await log.join('short', 'g');
+  await untilHas(member, 1);
+  const events = eventsOf(40).map((event) => ({ ...event, data: 'x'.repeat(1000) }));
+  for (let round = 0; round < 3; round += 1) await topic.publish(events, signal);
+  await eventually(() => topic.partition(0).start > 0);
+  await log.seek('short', 'g', 'start');
+  assert.match(lines.join(), /group g: short\/0: retention removed offsets 0 to \d+ before all of them were handled/);
+});
+
 t('what is settled ahead of an unsettled event is not delivered again after a crash', async () => {
   const { log, znodes } = await begin(40);
   const a = await log.join('t', 'g');

@@ -380,6 +380,7 @@ t('if its partition is assigned again, an eager task is aborted, and the next ca
   await rig.reassign();
   await clock.advance(5000);
   assert.equal([starts, uncertain, await stateOf('a')], [['a!', 'a'], ['a'], 'done']);
+  assert.match(rig.lines.join('\n'), '1 running tasks are aborted, and may run again');
 });
 
 t('if its result is refused, an eager task is aborted, and does not run early again', async () => {
