@@ -41,8 +41,8 @@ export function commitOf(turn: Turn, loaded: Loaded, key: string, { isShared }: 
     ...traceAndPriorityOf(job?.start.event),
   };
   if (turn.clearsStream) commit.stream = null;
-  if (Object.keys(entries).length > 0) commit.entries = entries;
-  if (Object.keys(tasks).length > 0) commit.tasks = tasks;
+  if (!isEmpty(entries)) commit.entries = entries;
+  if (!isEmpty(tasks)) commit.tasks = tasks;
   if (replies.length > 0) commit.replies = replies;
   return commit;
 }
@@ -56,4 +56,9 @@ function updateOutcomes({ record, replaced, nowMs }: Turn): Readonly<Record<stri
     : dropOutcomes(record.kept ?? [], nowMs);
   record.kept = kept;
   return entries;
+}
+
+function isEmpty(fields: object): boolean {
+  for (const _ in fields) return false;
+  return true;
 }

@@ -177,7 +177,7 @@ export class JobHandler {
   async runTask({ key, name, data }: Task<TaskData>, task: Provided<TaskContext>): Promise<unknown> {
     const stored = { key, state: task.state, entries: task.entries };
     const { record } = loadNow(stored) ?? (await load(stored, 'without result'));
-    const changed = this.#changes.get(`${data.ref}/${key}`);
+    const changed = this.#changes.size === 0 ? undefined : this.#changes.get(`${data.ref}/${key}`);
     const job =
       changed !== undefined && changed.order > (record?.order ?? 0) ? structuredClone(changed.job) : record?.job;
     const isWanted = job?.task === data.ref && (name === TASKS.onFailure || job.phase === 'queued');
@@ -202,7 +202,7 @@ export class JobHandler {
     const { reply } = this.#definition;
     const { key, data, result } = outcome;
     const end = (fault?: string): Result => this.#apply(call, { type: 'outcome', outcome, fault });
-    this.#changes.delete(`${data?.ref}/${key}`);
+    if (this.#changes.size > 0) this.#changes.delete(`${data?.ref}/${key}`);
     if (reply === undefined || result?.runId === undefined || result.wait !== undefined) return end();
     return check(reply, result.value, 'the result of run', copyOfParsed)
       .catch((error: unknown) => ({ error }))

@@ -10,6 +10,7 @@ import type { StoredFailure } from '../runs/errors.ts';
 import type { KnownStarts } from '../runs/known-starts.ts';
 import type { KeptOutcomes } from '../runs/outcomes.ts';
 import type { StepRecord } from '../runs/run-state.ts';
+import { timeText } from '../runs/time-text.ts';
 import type { SchemaOutput } from '../runs/values.ts';
 import { isEnd, type Phase, statusOf } from './phases.ts';
 
@@ -125,7 +126,7 @@ export function labelsOf(record: JobRecord): LabelSettings {
     status: statusOf(job.phase),
     waitsFor: waitsFor(job),
     problem: problemOf(job)?.slice(0, LABEL_MAX),
-    started: new Date(job.startedAtMs).toJSON(),
+    started: timeText(job.startedAtMs),
     delayed: job.dueAtMs === undefined ? undefined : 'true',
   };
 }

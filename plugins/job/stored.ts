@@ -11,6 +11,7 @@
 
 import type { CloudEvent } from '../../core/hooks/index.ts';
 import { HANDLE_SOURCE } from '../runs/ids.ts';
+import { timeText } from '../runs/time-text.ts';
 import type { Calls, Job, JobRecord, Start } from './record.ts';
 
 const USUAL_TYPE = 'start';
@@ -149,7 +150,7 @@ function shortTimeOf(time: string, atMs: number): string | number {
 }
 
 function timeOf(time: string | number, atMs: number): string {
-  return typeof time === 'string' ? time : new Date(atMs + time).toJSON();
+  return typeof time === 'string' ? time : timeText(atMs + time);
 }
 
 function unless<Value>(usual: Value, value: Value): Value | undefined {

@@ -6,6 +6,8 @@ import { noteCopy } from './large-copies.ts';
 const DEPTH_MAX = 32;
 /** What JSON escapes: all but these characters. Lone surrogates are among them. */
 const ESCAPED = /[^ !#-[\]-\ud7ff\ue000-\u{10ffff}]/gu;
+/** A character that is escaped, or takes several bytes. */
+const NOT_SIMPLE = /[^ !#-[\]-~]/;
 const SHORT_ESCAPES = '"\\\b\f\n\r\t';
 /** `noteCopy` counts characters of JSON. A number, or a field's name, takes about this many. */
 const CHARS_PER_VALUE = 8;
@@ -21,6 +23,7 @@ export function plainSizeOf(value: unknown, depth = 0): number {
 }
 
 function sizeOfString(text: string): number {
+  if (!NOT_SIMPLE.test(text)) return text.length + '""'.length;
   let bytes = Buffer.byteLength(text) + '""'.length;
   const escaped = text.match(ESCAPED);
   if (escaped === null) return bytes;

@@ -101,12 +101,19 @@ export class LabelIndex {
   }
 
   #write(key: string, before: Labels, after: Labels): void {
-    for (const name of Object.keys(before)) {
+    for (const name in before) {
       const value = before[name] ?? '';
       if (after[name] !== value) this.#set(key, name, value, -1);
       if (!Object.hasOwn(after, name)) this.#store.set(`A${json(name)}${key}`, null);
     }
-    for (const name of Object.keys(after)) if (before[name] !== after[name]) this.#set(key, name, after[name] ?? '', 1);
+    for (const name in after) {
+      const value = after[name] ?? '';
+      if (before[name] === value) continue;
+      this.#set(key, name, value, 1);
+      // `add` is cheaper, but replaces nothing.
+      if (Object.hasOwn(before, name)) this.#store.set(`A${json(name)}${key}`, value);
+      else this.#store.add(`A${json(name)}${key}`, value);
+    }
   }
 
   #countOf(name: string, value: string): number {
@@ -114,12 +121,9 @@ export class LabelIndex {
   }
 
   #set(key: string, name: string, value: string, sign: 1 | -1): void {
-    const quoted = json(name);
-    const label = quoted + json(value);
+    const label = json(name) + json(value);
     if (sign > 0) this.#store.add(`L${label}${key}`, '');
     else this.#store.set(`L${label}${key}`, null);
-    // Most labels are new, and `add` is cheaper.
-    if (sign > 0 && !this.#store.add(`A${quoted}${key}`, value)) this.#store.set(`A${quoted}${key}`, value);
     this.#counts.add(label, sign);
   }
 }

@@ -25,8 +25,8 @@ export function parseLabels(settings: unknown): Labels | undefined {
   if (!hasFields(settings)) throw new TypeError('labels: expected an object with a string for each name, or null');
   const labels: Record<string, string> = {};
   let count = 0;
-  for (const name of Object.keys(settings)) {
-    if (settings[name] === undefined || settings[name] === null) continue;
+  for (const name in settings) {
+    if (!Object.hasOwn(settings, name) || settings[name] === undefined || settings[name] === null) continue;
     const value = checkLabel(name, settings[name]);
     // An assignment would ignore this name.
     if (name === '__proto__') Object.defineProperty(labels, name, { value, enumerable: true });

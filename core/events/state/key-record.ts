@@ -154,9 +154,9 @@ export function withChange(
   let { timers, dead } = record;
   let setBy: Map<string, Setter> | undefined;
   let call: string | undefined;
-  for (const name of Object.keys(settings)) {
+  for (const name in settings) {
     const setting = settings[name];
-    if (setting === undefined) continue;
+    if (setting === undefined || !Object.hasOwn(settings, name)) continue;
     if (timers.length > 0) timers = without(timers, name);
     if (dead.length > 0) dead = without(dead, name);
     if (setting === null) continue;

@@ -70,7 +70,9 @@ export class Duplicates implements CommitPart {
     if (reply !== null) Object.assign(result, { replies: [reply] });
   }
 
-  countOf({ events, result }: Commit): number {
+  countOf(commit: Commit): number {
+    if (!concernsRequest(commit)) return 0;
+    const { events, result } = commit;
     let count = 0;
     for (const { id } of result.replies ?? []) count += fingerprintIn(id) === undefined ? 1 : 2;
     for (const { delivery } of events) if (delivery.fingerprint !== undefined) count += 1;
@@ -79,6 +81,7 @@ export class Duplicates implements CommitPart {
 
   addRecords(commit: Commit, draft: Draft): void {
     if (commit.type === 'dropped' && commit.reason === 'duplicate') return this.#addReply(commit);
+    if (!concernsRequest(commit)) return;
     for (const { delivery } of commit.events) {
       const { fingerprint, replyId: id, partition, key } = delivery;
       if (fingerprint === undefined) continue;
@@ -103,6 +106,7 @@ export class Duplicates implements CommitPart {
   }
 
   onCommitted({ events }: Commit): void {
+    if (!events.some(hasFingerprint)) return;
     for (const event of events) {
       const { fingerprint } = event.delivery;
       if (fingerprint !== undefined && this.#claims.get(fingerprint) === event) this.#claims.delete(fingerprint);
@@ -114,4 +118,12 @@ export class Duplicates implements CommitPart {
     for (const [fingerprint, { status }] of this.#claims) if (status === 'done') this.#claims.delete(fingerprint);
     this.#sweepAt = Math.max(SWEEP_MIN, 2 * this.#claims.size);
   }
+}
+
+function concernsRequest({ events, result }: Commit): boolean {
+  return result.replies !== undefined || events.some(hasFingerprint);
+}
+
+function hasFingerprint({ delivery }: PendingEvent): boolean {
+  return delivery.fingerprint !== undefined;
 }

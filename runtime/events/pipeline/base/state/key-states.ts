@@ -201,6 +201,7 @@ export class KeyStates {
   }
 
   #touch(key: string, touch: Touch): void {
+    if (this.#touchListeners.size === 0) return;
     for (const listener of this.#touchListeners.get(key) ?? []) listener.next(touch);
   }
 

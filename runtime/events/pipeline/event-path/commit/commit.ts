@@ -98,7 +98,8 @@ export interface CommitListener {
 }
 
 /** The key of a commit with a record. */
-export function addressOf([event]: readonly PendingEvent[]): { readonly partition: number; readonly key: string } {
+export function addressOf(events: readonly PendingEvent[]): { readonly partition: number; readonly key: string } {
+  const event = events[0];
   return { partition: event?.partition ?? 0, key: event?.delivery.key ?? '' };
 }
 

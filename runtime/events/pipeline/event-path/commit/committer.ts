@@ -50,6 +50,7 @@ import {
   lettersOf,
   recordOf,
 } from './commit.ts';
+import { CommitParts } from './commit-parts.ts';
 import { type DiskRoom, NoRoomError } from './disk-room.ts';
 import { Draft } from './draft.ts';
 import { type IndexIntake, IndexMoves } from './index-moves.ts';
@@ -110,6 +111,7 @@ export class Committer implements Commits, HeldCommits {
   /** No transaction begins, and the commits that wait don't keep it from being idle. */
   isHeld = false;
   readonly #options: CommitterOptions;
+  readonly #parts: CommitParts;
   readonly #causes: CauseLog;
   readonly #queue = new Fifo<Commit>();
   /** By key queue: the end of what still follows a transaction. Later commits of the key wait for it; other keys do not. */
@@ -127,6 +129,7 @@ export class Committer implements Commits, HeldCommits {
 
   constructor(options: CommitterOptions) {
     this.#options = options;
+    this.#parts = new CommitParts(options.parts);
     this.#causes = new CauseLog(options.seams.log);
     this.index = new IndexMoves(options);
   }
@@ -151,7 +154,7 @@ export class Committer implements Commits, HeldCommits {
   }
 
   add(commit: Commit): void {
-    for (const part of this.#options.parts) part.onAdded?.(commit);
+    this.#parts.onAdded(commit);
     if (!this.#options.holds(commit)) this.#queue.push(commit);
   }
 
@@ -216,7 +219,7 @@ export class Committer implements Commits, HeldCommits {
 
   /** As many commits as fit into one transaction. */
   #takeGroup(): readonly Commit[] {
-    const { topics, letters, intake, replies, parts } = this.#options;
+    const { topics, letters, intake, replies } = this.#options;
     const group: Commit[] = [];
     const rooms = new Map<string, number>();
     const fits = (topic: string, count: number): boolean => {
@@ -229,8 +232,7 @@ export class Committer implements Commits, HeldCommits {
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
       const { result } = next;
       if (result.znodes !== undefined) for (const { path } of result.znodes) paths.add(path);
-      let records = next.type === 'records' ? next.writer.countOf(next) : 0;
-      for (const part of parts) records += part.countOf(next);
+      const records = this.#parts.countOf(next);
       let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, records);
       if (result.events !== undefined) for (const { topic } of result.events) isFitting &&= fits(topic, 1);
       if (letters.place !== null) isFitting &&= fits(letters.place.name, lettersOf(next).length);
@@ -276,7 +278,7 @@ export class Committer implements Commits, HeldCommits {
   }
 
   #undo(commit: Commit): Commit {
-    for (const part of this.#options.parts) part.onUndone?.(commit);
+    this.#parts.onUndone(commit);
     return commit;
   }
 
@@ -357,13 +359,10 @@ export class Committer implements Commits, HeldCommits {
   }
 
   #draftOf(group: readonly Commit[], emission: Draft['emission']): Draft {
-    const { parts, intake, seams } = this.#options;
+    const { intake, seams } = this.#options;
     this.#requireRoom(group);
     const draft = new Draft(intake.store, emission, seams.clock.now());
-    for (const commit of group) {
-      if (commit.type === 'records') commit.writer.addRecords(commit, draft);
-      for (const part of parts) part.addRecords(commit, draft);
-    }
+    for (const commit of group) this.#parts.addRecords(commit, draft);
     return draft;
   }
 
@@ -416,14 +415,14 @@ export class Committer implements Commits, HeldCommits {
 
   /** The transaction is committed. Commits that have nothing to follow it end now. */
   #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
-    const { intake, letters, topics, parts } = this.#options;
+    const { intake, letters, topics } = this.#options;
     const areLettersIn = letters.topic?.canPrepare === true;
     const done: Commit[] = [];
     let at = 0;
     for (const commit of group) {
       const { events, result } = commit;
       batchOf(commit)?.staged?.committed();
-      for (const part of parts) part.onCommitted?.(commit);
+      this.#parts.onCommitted(commit);
       if (areLettersIn) for (const letter of lettersOf(commit)) letters.add(letter);
       const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.canPrepare);
       const own = later.slice(at, at + (outside?.length ?? 0));

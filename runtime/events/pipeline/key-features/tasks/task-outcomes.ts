@@ -238,7 +238,8 @@ function endedOf({ id, name, key, attempt, data, isUncertain }: StoredTask, end:
   return { task: { id, name, key, attempt, data, isUncertain }, end };
 }
 
-function takenBy({ type, events: [first] }: Commit): ReturnType<typeof taskOfEvent> {
+function takenBy({ type, events }: Commit): ReturnType<typeof taskOfEvent> {
+  const first = events[0];
   return type === 'dropped' ? null : (first?.kind.taskOf?.(first.delivery.event) ?? null);
 }
 

@@ -113,7 +113,8 @@ export class TaskRecords implements CommitPart {
 
   countOf({ result }: Commit): number {
     let count = result.clearsStream ? 1 : 0;
-    for (const { task, imported, resumes } of result.tasks ?? []) {
+    if (result.tasks === undefined) return count;
+    for (const { task, imported, resumes } of result.tasks) {
       count += (resumes ? 4 : 3) + valueRecordsOf((task?.data.length ?? 0) + (imported?.value.length ?? 0));
       if (imported?.lines) count += 2 + valueRecordsOf(imported.lines.length);
     }
@@ -122,7 +123,8 @@ export class TaskRecords implements CommitPart {
 
   addRecords({ events, result: { tasks, clearsStream } }: Commit, draft: Draft): void {
     if (clearsStream) this.streams.clear(addressOf(events), draft);
-    for (const change of tasks ?? []) this.#change(addressOf(events), change, draft, events[0]?.delivery.isUncertain);
+    if (tasks === undefined) return;
+    for (const change of tasks) this.#change(addressOf(events), change, draft, events[0]?.delivery.isUncertain);
   }
 
   /** Whether any task is committed. While all tasks run in one pass, this saves three searches for each. */

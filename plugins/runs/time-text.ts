@@ -1,0 +1,14 @@
+/** Formats the times of runs. A job needs six, nearly all in the same second, and `Date` takes a microsecond for each. */
+
+let last = { second: Number.NaN, text: '' };
+
+/** The same as `new Date(ms).toJSON()`. */
+export function timeText(ms: number): string {
+  const second = Math.floor(ms / 1000);
+  if (second === last.second && Number.isInteger(ms))
+    return `${last.text}${String(ms - 1000 * second).padStart(3, '0')}Z`;
+  const text = new Date(ms).toJSON();
+  // An invalid date gives null.
+  if (text && Number.isInteger(ms)) last = { second, text: text.slice(0, -'000Z'.length) };
+  return text;
+}
