@@ -6,6 +6,7 @@ import type { Provided, StepContext } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
 import { asTaskResult, check, copyOf, readOutput } from '../runs/values.ts';
+import { runLogOf } from '../runs/warnings.ts';
 import { callWatched, type Watched } from '../runs/watch.ts';
 import type { TaskResult } from './inputs.ts';
 import { readValue } from './large-values.ts';
@@ -28,7 +29,7 @@ export interface Attempt {
   readonly key: string;
   readonly job: Job;
   readonly task: Provided<TaskContext> & Watched;
-  readonly context: Pick<HandlerContext, 'clock'>;
+  readonly context: Pick<HandlerContext, 'clock' | 'log'>;
   readonly warn: Warn;
   /** When the handler was created. An older job may have passed another `input` schema. */
   readonly deployedMs: number;
@@ -50,7 +51,13 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
     await stored;
     saved = copy;
   };
-  const call = Object.assign(contextOf(task, `${runId}:step:1:run`, job.run?.attempts), { checkpoint, resumed, key });
+  const log = task.log ?? runLogOf(context.log, key, () => task.attempt);
+  const call = Object.assign(contextOf(task, `${runId}:step:1:run`, job.run?.attempts), {
+    checkpoint,
+    resumed,
+    key,
+    log,
+  });
   task.watch?.wasDue(firstDueAtMs(job));
   try {
     const run = async () => await definition.run(event, call);

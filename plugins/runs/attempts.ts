@@ -38,7 +38,8 @@ export function traceAndPriorityOf(start: CloudEvent | undefined) {
 /** @param earlier  the attempts of tasks before this one */
 export function contextOf(task: Provided<TaskContext>, id: string, earlier = 0): Provided<StepContext> {
   const { attempt, signal, write, checkpoint, resumed, get, log } = task;
-  log.assignToRun?.(attempt + earlier);
+  // A program's test may call a task with a context of its own.
+  log?.assignToRun?.(attempt + earlier);
   return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed, get, log };
 }
 

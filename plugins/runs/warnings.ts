@@ -1,6 +1,6 @@
 /** Warnings about runs. An outage fails many runs in the same way, so each kind is logged only now and then. */
 
-import type { HandlerContext } from '../../core/hooks/index.ts';
+import type { ContextLog, HandlerContext, PluginLog } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 
 const WARN_EVERY_MS = 10_000;
@@ -26,4 +26,20 @@ export function warningsOf(
     const { stack } = propertiesOf(error);
     log[level](`run ${JSON.stringify(key)}: ${text}${more}`, typeof stack === 'string' ? stack : undefined);
   };
+}
+
+/**
+ * The log of a run. A program's test may create the handler with a log of its own, which takes only a text and a stack.
+ * @param attemptNow  returns null while the run has to be quiet
+ */
+export function runLogOf(log: PluginLog, key: string, attemptNow: () => number | null): ContextLog {
+  if (log.ofRun !== undefined) return log.ofRun(key, attemptNow);
+  const methodFor = (level: 'info' | 'warn') => (first: unknown, second?: unknown) => {
+    if (attemptNow() === null) return;
+    const [text = '', stack] = [first, second].filter((one) => typeof one === 'string');
+    const line = `run ${JSON.stringify(key)}: ${text}`;
+    if (level === 'info') log.info(line);
+    else log.warn(line, stack);
+  };
+  return { debug() {}, info: methodFor('info'), warn: methodFor('warn'), error: methodFor('warn') };
 }

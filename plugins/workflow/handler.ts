@@ -141,7 +141,10 @@ export class WorkflowHandler {
       const cached = await this.#cache.forTask(key, state, entries);
       const record = cached.run.stepOf(data);
       const isOver = () => record?.undo === undefined && attempt > (record?.lastAttempt ?? Infinity);
-      if (record === undefined) throw skipped(OUT_OF_DATE);
+      if (record === undefined) {
+        this.#warn(key, 'out of date', OUT_OF_DATE);
+        throw skipped(OUT_OF_DATE);
+      }
       if (isOver()) throw skipped(NOT_AWAITED);
       const step = await cached.alone(() => this.#findStep(cached, record));
       signal.throwIfAborted();

@@ -3,6 +3,7 @@
 import type { ContextLog } from '../../../core/hooks/index.ts';
 import { scopes } from '../../runs/scope.ts';
 import { asStored } from '../../runs/values.ts';
+import { runLogOf } from '../../runs/warnings.ts';
 import type { WaitOptions } from '../context.ts';
 import type { SimilarWaits } from '../old-rules/lost-waits.ts';
 import { child } from '../steps/child.ts';
@@ -46,8 +47,7 @@ function show(replay: Replay, json: unknown): void {
 /** `run` itself is never retried, so its own lines have attempt 1. */
 function logOf(replay: Replay): ContextLog {
   const { key, log } = replay.services;
-  if (log.ofRun === undefined) throw new TypeError('a workflow needs the log of a runtime: test it with testTopology');
-  return log.ofRun(key, () => (isHeard(replay) ? (scopes.getStore()?.attempt ?? 1) : null));
+  return runLogOf(log, key, () => (isHeard(replay) ? (scopes.getStore()?.attempt ?? 1) : null));
 }
 
 function isHeard({ isRepeating, run: { head } }: Replay): boolean {

@@ -85,7 +85,7 @@ async function countsOf(matches: readonly Record<string, unknown>[], taken: read
   for (const [at, data] of taken.entries())
     Object.assign(run.begin({ kind: 'waitFor', name: 'a', nth: at + 1 }), { status: 'done', result: { data } });
   const workflow = { run: (_: unknown, { waitFor }: RunContext) => matches.map((match) => waitFor('a', { match })) };
-  const { requests } = await startReplay(run, unchecked({ workflow, warn() {} }));
+  const { requests } = await startReplay(run, unchecked({ workflow, log: {}, warn() {} }));
   return Array.from(requests.values(), ({ nth = 1 }) => nth);
 }
 
