@@ -16,7 +16,7 @@ import { monotonicMs } from '../kit/clock.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import { clientOptionsOf } from './config/client-options.ts';
-import { sessionTimeoutOf } from './config/complete-ensemble.ts';
+import { sessionTimeoutOf } from './config/session-timeout.ts';
 import { type Connection, describeConnection } from './connection.ts';
 import { type EnsembleState, requireFreePorts } from './ensemble.ts';
 

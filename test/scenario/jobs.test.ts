@@ -56,6 +56,8 @@ for (const use of ['log', 'kafka'] as const)
     await jobs.pause();
     await fill(jobs, 150);
     app.catchUp = async (pipeline) => {
+      // A cancel asks again if its responses are slow.
+      app.catchUp = catchUp;
       const ends = await catchUp.call(app, pipeline);
       await jobs.start('first', { key: 'later' });
       await eventually(async () => (await jobs.get('later')) !== undefined, PATIENCE);

@@ -7,7 +7,6 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { complete, type Written } from '../../../core/kit/fields.ts';
-import { DEFAULTS as CLIENT_DEFAULTS } from '../../client/options.ts';
 import {
   ENSEMBLE_DEFAULTS,
   ENSEMBLE_SETTINGS,
@@ -126,9 +125,4 @@ function completeServer(server: ServerValues, index: number, rules: Rules): Serv
     dataLogDir: logs === null ? null : resolve(directory, logs),
     ...(own.secureClientPort === undefined ? {} : { secureClientPort: own.secureClientPort }),
   };
-}
-
-/** The timeout of an app's session: a client's default, within the configured bounds. */
-export function sessionTimeoutOf({ minSessionTimeoutMs, maxSessionTimeoutMs }: EnsembleConfig): number {
-  return Math.min(Math.max(CLIENT_DEFAULTS.sessionTimeoutMs, minSessionTimeoutMs), maxSessionTimeoutMs);
 }
