@@ -43,7 +43,8 @@ const job = defineJob({
 const app = defineApp({ handlers: [job], config: { ensemble: { dataDir } } });
 const jobs = runsOf(app, job);
 
-await app.pause('short');
+// A pause would race with the jobs that are left over. If it takes back a job's first recorded start, the next crash is not counted.
+if (starts.length > 0) await app.pause('short');
 await Promise.all(starts.map((key) => jobs.start(undefined, { key })));
 const results = awaits.map(async (key) => {
   const result = await jobs.result(key).catch((error: Error) => `error: ${error.message}`);
