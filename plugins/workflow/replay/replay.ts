@@ -370,7 +370,7 @@ export class Replay {
     while (hasMore) hasMore = await this.#settleNext(limits);
   }
 
-  /** Takes the request whose record has ended first. @returns false if there is none, or it has to wait */
+  /** Takes the request whose record has ended first. @returns false if no request is ready */
   async #settleNext({ except, upTo = Infinity }: SettleLimits): Promise<boolean> {
     while (dueTurn()) await dueTurn();
     const next = this.#ended.peek();

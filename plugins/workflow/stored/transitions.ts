@@ -242,7 +242,7 @@ function withoutHold(head: RunHead, { status, error }: WorkflowRun): Pick<Fields
   return { status: 'running', error: head.error ?? error };
 }
 
-// Who waits for the run
+// The callers that wait for the run
 
 export function setCallers(head: RunHead, callers: readonly string[]): void {
   set(head, { callers });

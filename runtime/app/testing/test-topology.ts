@@ -129,10 +129,7 @@ export interface TestTopologyOptions {
  */
 export async function testTopology(options: TestTopologyOptions): Promise<TestTopology> {
   const { clock = new VirtualClock(), seed = 1, frameMs = 10, realWaitMs = 1000, directory } = options;
-  if (!Number.isSafeInteger(frameMs) || frameMs < 1)
-    throw new RangeError(`expected a whole number from 1 as frameMs, found ${frameMs}`);
-  if (!(typeof realWaitMs === 'number' && realWaitMs >= 0))
-    throw new RangeError(`expected 0 or more milliseconds as realWaitMs, found ${realWaitMs}`);
+  checkTimes(frameMs, realWaitMs);
   const record = new TopologyRecord(options.eventsMax);
   const reports = new WaitReports(record);
   reports.checkTimers();
@@ -142,10 +139,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   const random = continuedChance(znodes, seed);
   const config = await readConfig(options, directory ?? process.cwd(), record.log);
   historyOf(znodes).now = () => Math.floor(clock.now());
-  for (const [path, text] of Object.entries(config.config.znodes)) {
-    for (const parent of parentsOf(path)) if (znodes.text(parent) === null) znodes.put(parent, '');
-    znodes.put(path, text);
-  }
+  putZnodes(znodes, config.config.znodes);
   const calls = new RunningCalls(clock, realWaitMs, (owner) => reports.onHang(owner, realWaitMs));
   const stopFaults = znodes.interfere((ops) => faults.ofCommit(ops));
   const stop = (): void => {
@@ -154,12 +148,8 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   };
   const eventLog = new MemoryEventLog(znodes, clock, record.log);
   const znodeHost = new ZnodeHost(mapStore(znodes), record.log);
-  const seams: Required<Seams> = {
-    clock,
-    random,
-    log: record.log,
-    startTimer: (ms, onTime) => clock.startTimer(ms, onTime),
-  };
+  const startTimer = (ms: number, onTime: () => void) => clock.startTimer(ms, onTime);
+  const seams: Required<Seams> = { clock, random, log: record.log, startTimer };
   let pipelines: Pipelines | null = null;
   const warnOfJson = jsonWarnings(
     (_, text) => record.log.warn(text),
@@ -203,6 +193,20 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     await pipelines?.close();
     stop();
     throw error;
+  }
+}
+
+function checkTimes(frameMs: number, realWaitMs: number): void {
+  if (!Number.isSafeInteger(frameMs) || frameMs < 1)
+    throw new RangeError(`expected a whole number from 1 as frameMs, found ${frameMs}`);
+  if (!(typeof realWaitMs === 'number' && realWaitMs >= 0))
+    throw new RangeError(`expected 0 or more milliseconds as realWaitMs, found ${realWaitMs}`);
+}
+
+function putZnodes(znodes: MapZnodes, texts: Readonly<Record<string, string>>): void {
+  for (const [path, text] of Object.entries(texts)) {
+    for (const parent of parentsOf(path)) if (znodes.text(parent) === null) znodes.put(parent, '');
+    znodes.put(path, text);
   }
 }
 

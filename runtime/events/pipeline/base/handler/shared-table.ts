@@ -114,7 +114,7 @@ export class SharedTable {
     return Math.max(0, Atomics.load(this.memory, CALLING)) - 1;
   }
 
-  /** The ticket of the task that has begun, and has not yet let the event loop turn; null if there is none. */
+  /** The ticket of the task that has begun, and has not yet let the event loop turn. Null without such a task. */
   get callingTicket(): number | null {
     return Atomics.load(this.memory, CALLING) === A_TASK ? Atomics.load(this.memory, CALLING_TICKET) : null;
   }
