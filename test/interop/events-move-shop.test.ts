@@ -1,5 +1,5 @@
 // timeout: 600s
-/** The shop moves to Apache Kafka and back, by the commands and values that docs/moving-to-kafka.md prints. */
+/** The shop moves to Apache Kafka and back, by the commands and values that docs/growing.md prints. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,12 +24,15 @@ let values: readonly string[] = [];
 t.before(async () => {
   // Its own broker: other tests have a topic `orders` too.
   [kafka] = await Promise.all([startApacheKafka(), shop.install()]);
-  const { text } = readPage('docs/moving-to-kafka.md');
-  const section = text.slice(text.indexOf('## Move the topics'), text.indexOf('## With MirrorMaker'));
-  const here = section.replaceAll('kafka-1:9092,kafka-2:9092', kafka.address);
+  const { text } = readPage('docs/growing.md');
+  const section = text.slice(text.indexOf('## Several processes on Kafka'));
+  // The shop stays one process, with its own ensemble and its partitions. growing.test.ts takes the other steps.
+  const here = section.replaceAll('kafka-1:9092', kafka.address).replace(' --partitions 6', '');
   const blocks = (language: string) =>
     Array.from(here.matchAll(new RegExp(`^\`\`\`${language}\n([^\`]*)\n\`\`\`$`, 'gm')), ([, code = '']) => code);
-  commands = blocks('sh').flatMap((block) => block.split('\n'));
+  commands = blocks('sh')
+    .flatMap((block) => block.split('\n'))
+    .filter((line) => /^npm install| events move /.test(line));
   values = blocks('json').map((block) => JSON.stringify(JSON.parse(block).propagator));
 });
 t.after(async () => {

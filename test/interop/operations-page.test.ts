@@ -5,7 +5,7 @@ import { readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('interop/operations page');
-const page = readPage('docs/tls.md');
+const page = readPage('docs/security.md');
 /** Where three replicas would say no more. */
 const ALONE = { THREADKEEPER_REPLICAS: '1' };
 
@@ -22,7 +22,7 @@ t('authentication: only the owner can read a private znode', async () => {
 });
 
 t('backup and restore: both ways bring back what was there', async () => {
-  const output = await runSection(readPage('docs/single-backups.md'), 'Backup and restore');
+  const output = await runSection(readPage('docs/backups.md'), 'Single backups');
   assert.is(output.match(/^hello$/gm)?.length, 2);
 });
 

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { readFieldMeanings } from './meanings.ts';
-import { builtInPlugins, pluginsPages } from './plugins-page.ts';
+import { builtInPlugins, pluginsPage } from './plugins-page.ts';
 import { settingsPage } from './settings-page.ts';
 import { settingsSchema } from './settings-schema.ts';
 
@@ -10,6 +10,6 @@ const DOCS = new URL('../../../docs/', import.meta.url);
 
 const plugins = await builtInPlugins();
 const meanings = await readFieldMeanings(plugins);
-for (const [name, text] of pluginsPages(plugins)) writeFileSync(new URL(name, DOCS), text);
+writeFileSync(new URL('built-in-plugins.md', DOCS), pluginsPage(plugins));
 writeFileSync(new URL('settings.md', DOCS), settingsPage(meanings));
 writeFileSync(new URL('settings.schema.json', DOCS), settingsSchema(meanings, plugins));

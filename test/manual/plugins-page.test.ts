@@ -2,15 +2,13 @@
 
 import { readFileSync } from 'node:fs';
 import { assert, suite } from '../support/suite.ts';
-import { builtInPlugins, pluginsPages } from './plugins-page.ts';
+import { builtInPlugins, pluginsPage } from './plugins-page.ts';
 
 const t = suite('manual/plugins page');
 
-t('the pages on built-in plugins say what the definitions say', async () => {
-  for (const [name, text] of pluginsPages(await builtInPlugins())) {
-    const page = readFileSync(new URL(`../../../docs/${name}`, import.meta.url), 'utf8');
-    assert.ok(page === text, `${name} is out of date: npm run manual`);
-  }
+t('the page on built-in plugins says what the definitions say', async () => {
+  const page = readFileSync(new URL('../../../docs/built-in-plugins.md', import.meta.url), 'utf8');
+  assert.ok(page === pluginsPage(await builtInPlugins()), 'built-in-plugins.md is out of date: npm run manual');
 });
 
 t('each plugin has an example that its options accept', async () => {

@@ -1,5 +1,5 @@
 /**
- * docs/built-in-*.md, made from the definitions of the built-in plugins: the header of each module is its text, its
+ * docs/built-in-plugins.md, made from the definitions of the built-in plugins: the header of each module is its text, its
  * options with their comments are the table. Write them with `npm run manual`; a test compares the two.
  */
 
@@ -26,8 +26,8 @@ export interface BuiltIn {
 
 const KINDS: readonly (readonly [StepKind, string])[] = [
   ['generator', 'Generators produce events.'],
-  ['propagator', 'Propagators carry the events of [topics](topics.md).'],
-  ['operator', '[Operators](operators.md) transform events.'],
+  ['propagator', 'Propagators carry the events of [topics](pipelines.md#topics).'],
+  ['operator', '[Operators](pipelines.md#operators) transform events.'],
   ['handler', 'Handlers process events.'],
 ];
 
@@ -62,19 +62,17 @@ export async function builtInPlugins(): Promise<readonly BuiltIn[]> {
   return await Promise.all(names.map(readPlugin));
 }
 
-/** By file name: the overview, and a page for each kind. */
-export function pluginsPages(plugins: readonly BuiltIn[]): ReadonlyMap<string, string> {
-  const pages = new Map<string, readonly string[]>();
-  const overviews = KINDS.map(([kind, text]) => {
-    const file = `built-in-${kind}s.md`;
+export function pluginsPage(plugins: readonly BuiltIn[]): string {
+  const overview: string[] = [];
+  const sections: string[] = [];
+  for (const [kind, text] of KINDS) {
     const ofKind = plugins.filter((plugin) => plugin.kind === kind);
-    const title = `# Built-in ${kind}s\n\n${text}\n\n${LEGEND}\n`;
-    pages.set(file, [title, ...ofKind.map((plugin, index) => pluginSection(plugin, ofKind.slice(0, index)))]);
-    return `- **${kind}s:** ${ofKind.map(({ name }) => `[\`${name}\`](${file}#${name}-${kind})`).join(', ')}`;
-  });
-  pages.set('built-in-plugins.md', [INTRODUCTION, ...overviews, '', CONDITIONS]);
-  const textOf = (parts: readonly string[]) => parts.join('\n').replace(/\n{3,}/g, '\n\n');
-  return new Map([...pages].map(([file, parts]) => [file, `${textOf(parts).trimEnd()}\n`]));
+    overview.push(`- **${kind}s:** ${ofKind.map(({ name }) => `[\`${name}\`](#${name}-${kind})`).join(', ')}`);
+    sections.push(`## ${kind[0]?.toUpperCase()}${kind.slice(1)}s\n\n${text}\n`);
+    sections.push(...ofKind.map((plugin, index) => pluginSection(plugin, ofKind.slice(0, index))));
+  }
+  const page = [INTRODUCTION, ...overview, '', LEGEND, '', CONDITIONS, ...sections].join('\n');
+  return `${page.replace(/\n{3,}/g, '\n\n').trimEnd()}\n`;
 }
 
 async function readPlugin({ kind, name }: Pick<BuiltIn, 'kind' | 'name'>): Promise<BuiltIn> {
@@ -147,7 +145,7 @@ function pluginSection(plugin: BuiltIn, earlier: readonly BuiltIn[]): string {
   const similar = earlier.find((other) => sharedWith(other).length > 1);
   const shared = similar === undefined ? [] : sharedWith(similar);
   const own = [...rows].filter(([option]) => !shared.includes(option)).map(([, row]) => row);
-  const parts = [`## \`${name}\` ${kind}`, summary, text];
+  const parts = [`### \`${name}\` ${kind}`, summary, text];
   if (own.length > 0) parts.push(['| option | default | meaning |', '|---|---|---|', ...own].join('\n'));
   if (similar !== undefined) {
     parts.push(`Options shared with [\`${similar.name}\`](#${similar.name}-${kind}): \`${shared.join('`, `')}\`.`);
@@ -167,7 +165,7 @@ function optionRows({ name, options, meanings }: BuiltIn): ReadonlyMap<string, s
 
 function valueText({ expected }: Field<unknown>): string {
   return expected
-    .replace(/a condition: .*/, '[condition](built-in-plugins.md#parts-and-conditions)')
+    .replace(/a condition: .*/, '[condition](#parts-and-conditions)')
     .replaceAll('non-empty ', '')
     .replace(/(?<![.\d])\d{5,}/g, (digits) => Number(digits).toLocaleString('en'))
     .replace('number of ', 'number, ')

@@ -2,23 +2,20 @@
  * What the pages of the manual show works: their programs run, their configurations are accepted.
  */
 
-import { readdirSync } from 'node:fs';
-import { join, resolve } from 'node:path';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { runExample } from '../support/doc-examples/run-example.ts';
-import { makePageProject, type Page, readPage } from '../support/page-files.ts';
+import { makePageProject, manualPages, type Page, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const ROOT = resolve(import.meta.dirname, '../../..');
 const t = suite('programs/pages');
 
 let servers: TestEnsemble | null = null;
 t.after(() => servers?.close());
 
 // The code of frameworks.md runs in its frameworks: see test/platforms.
-const manual = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md') && name !== 'frameworks.md');
-const pages = ['README.md', ...manual.map((name) => `docs/${name}`)].map((path) => ({ path, page: readPage(path) }));
+const manual = manualPages().filter((path) => path !== 'docs/frameworks.md');
+const pages = manual.map((path) => ({ path, page: readPage(path) }));
 
 /** The pages whose reader saves files. */
 const PROJECTS = [

@@ -3,7 +3,7 @@
  * runtime with replicas and of one that connects to them.
  */
 
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { defaultLoaders } from 'cosmiconfig';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
@@ -15,6 +15,7 @@ import {
 } from '../../runtime/ensemble/admin/metrics/prometheus.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { manualPages } from '../support/page-files.ts';
 import { parsePrometheusText } from '../support/prometheus-text.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -233,9 +234,7 @@ t('every alert has a severity and a next step, and the manual lists what they wa
 });
 
 t('metrics that the manual names exist', () => {
-  const manual = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md'));
-  const pages = ['README.md', ...manual.map((name) => `docs/${name}`)];
-  const named = pages.flatMap((page) => read(page).match(/\bthreadkeeper_[a-z_]+[a-z]\b/g) ?? []);
+  const named = manualPages().flatMap((page) => read(page).match(/\bthreadkeeper_[a-z_]+[a-z]\b/g) ?? []);
   assert.ok(named.length > 5);
   assert.equal(
     named.filter((name) => select({ name, matchers: [] }).length === 0),

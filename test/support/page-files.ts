@@ -3,7 +3,7 @@
  * whose paragraph before it ends in "`name`:".
  */
 
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { makeTemporaryDirectory, type TemporaryDirectory } from './temporary-directory.ts';
 
@@ -15,6 +15,12 @@ export interface Page {
   readonly text: string;
   /** Name to content. */
   readonly files: ReadonlyMap<string, string>;
+}
+
+/** The paths of the README, the guides and their reference pages. */
+export function manualPages(): readonly string[] {
+  const inFolder = (folder: string) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`);
+  return ['README.md', ...inFolder('docs'), ...inFolder('docs/reference')].filter((path) => path.endsWith('.md'));
 }
 
 /** @param until  a heading at which to stop, for a page that replaces a file later */

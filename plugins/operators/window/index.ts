@@ -22,7 +22,7 @@
  * `null` if all are missing. Any other value that is not a number fails the event.
  *
  * Without new events, event time does not advance and the last windows stay open, unless you set `idleMs`. Events that are late or too early are
- * [discarded](operators.md#discarded-events).
+ * [discarded](pipelines.md#discarded-events).
  */
 
 import {

@@ -1,15 +1,15 @@
 /** Every configuration in the manual compiles in strict TypeScript, and so do programs of earlier releases. */
 
 import { spawnSync } from 'node:child_process';
-import { readdirSync, symlinkSync } from 'node:fs';
+import { symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { SECTIONS } from '../../../runtime/app/config/configuration.ts';
-import { makePageProject, readPage } from '../../support/page-files.ts';
+import { makePageProject, manualPages, readPage } from '../../support/page-files.ts';
 import { assert, suite } from '../../support/suite.ts';
 
 const t = suite('programs/configurations in the docs');
 const ROOT = resolve(import.meta.dirname, '../../../..');
-const PAGES = ['README.md', 'MIGRATION.md', ...readdirSync(join(ROOT, 'docs')).map((name) => `docs/${name}`)];
+const PAGES = ['MIGRATION.md', ...manualPages()];
 const IMPORTS = `import { defineApp, defineConfig, joinRuntime, start } from 'threadkeeper';
 import { testTopology } from 'threadkeeper/testing';`;
 const CALL = /(?<![.\w])(defineApp|defineConfig|joinRuntime|start|testTopology)\(\{/g;
@@ -41,9 +41,7 @@ function configurationsIn(page: string): readonly string[] {
 }
 
 t('each of them compiles, and a wrong one does not', () => {
-  const programs = PAGES.filter((page) => page.endsWith('.md')).flatMap((page) =>
-    configurationsIn(page).map((code, at) => [`${page}-${at}`, code]),
-  );
+  const programs = PAGES.flatMap((page) => configurationsIn(page).map((code, at) => [`${page}-${at}`, code]));
   assert.ok(programs.length > 40, `${programs.length} configurations`);
   programs.push(
     ['old', OLD_PROGRAM],

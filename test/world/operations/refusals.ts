@@ -34,13 +34,13 @@ const REFUSALS: readonly Refusal[] = [
   // docs/apps.md: only the owner takes commands.
   { of: ANY, says: /no threadkeeper running|the runtime (closes|ended before)/, when: ({ isGuest }) => isGuest },
 
-  // docs/topics.md
+  // docs/pipelines.md
   { of: /^events grow/, says: /can only grow, not to|at least that many partitions/, when: always },
   { of: /^events grow/, says: /events, whose keys would move|may have unread events/, when: always },
   { of: /^events grow/, says: /has moved to|events move/, when: ({ isMoving }) => isMoving },
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
-  // docs/moving-to-kafka.md
+  // docs/growing.md
   {
     of: /^events move --all/,
     says: /has not skipped all cancelled or erased events/,
