@@ -5,6 +5,7 @@
  * position notes, and repeat events after a crash. They expect a number as `next`, and stop with what they find there.
  *
  * Format 11 stores a job as one record, which format 10 cannot read. Format 12 shortens that record, and lets runs remember ids.
+ * Format 13 adds the rounds of a run, and decisions about many runs, which format 12 would ignore.
  */
 
 import { jsonBytes, parseJsonZnode, wholeNumber } from '../../../../core/events/topics/json-znode.ts';
@@ -13,7 +14,7 @@ import type { EventZnodes } from '../../shared/event-znodes.ts';
 
 /** A writer needs a new number after each refusal, handlers' transactions after 32,767 of them. */
 const BLOCK = 1_000_000;
-const DATA_FORMAT = 12;
+const DATA_FORMAT = 13;
 /** A stand-in runs no pipeline, and writes nothing that this format lacks. So an upgraded web process does not lock its worker out. */
 const STAND_IN_FORMAT = 11;
 
