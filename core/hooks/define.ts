@@ -8,6 +8,7 @@
 
 import { nearestName } from '../kit/nearest-name.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
+import { checkConcurrency } from './concurrency.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
 import type { Operator } from './operator.ts';
@@ -33,7 +34,7 @@ import {
   type TypedResult,
   withTopic,
 } from './typed-handler.ts';
-import type { ZnodeReader } from './znode-definition.ts';
+import type { ZnodeDefinition, ZnodeReader } from './znode-definition.ts';
 
 /** A plugin: a name, and a function that taps hooks. */
 export interface Plugin {
@@ -179,9 +180,10 @@ export interface HandlerDefinition<
    */
   readonly file?: string | { readonly href: string } | undefined;
   /**
-   * How many events with different keys run concurrently on each thread. The configuration can override it. Default 1.
+   * How many events with different keys run concurrently on each thread. To change it at run time, pass a znode with a default.
+   * The configuration can override it. Default 1.
    */
-  readonly concurrency?: number;
+  readonly concurrency?: number | ZnodeDefinition<unknown, number>;
   /** The `keepHandledMs` of its `log` topic, if its pipeline creates that. The configuration can override it. */
   readonly keepHandledMs?: number | undefined;
   /**
@@ -287,8 +289,6 @@ export function defineHandler<
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (view !== undefined && (typeof view?.show !== 'function' || typeof view.store !== 'function'))
     throw new TypeError(`handler ${name}: a view needs the functions show and store`);
-  if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= 10_000))
-    throw new RangeError(`handler ${name}: expected a concurrency from 1 to 10000, found ${concurrency}`);
   if (keepHandledMs !== undefined && !(Number.isSafeInteger(keepHandledMs) && keepHandledMs >= 1))
     throw new RangeError(`handler ${name}: expected a whole keepHandledMs of 1 or more, found ${keepHandledMs}`);
   const recipe = {
@@ -299,7 +299,7 @@ export function defineHandler<
         | Promise<Handler>;
       return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
     }),
-    concurrency,
+    ...checkConcurrency(name, concurrency),
     keepHandledMs,
     state: state ?? (tasks || entries || labels || undefined),
     failures,

@@ -22,7 +22,7 @@ import type { KeyDeclarations } from './key-access.ts';
 import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
-import type { ZnodeSource } from './znode-definition.ts';
+import type { ZnodeDefinition, ZnodeSource } from './znode-definition.ts';
 
 /** The time for plugins. In tests it is virtual, so use it instead of `Date.now` and `setTimeout`. */
 export interface Clock {
@@ -722,6 +722,8 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly stateless?: boolean;
   /** For handlers: the default `concurrency`. Default 1. */
   readonly concurrency?: number | undefined;
+  /** @internal For handlers: the znode whose value replaces `concurrency`. */
+  readonly concurrencyZnode?: ZnodeDefinition<unknown, number> | undefined;
   /** For handlers: the `keepHandledMs` of a topic that their pipeline creates. */
   readonly keepHandledMs?: number | undefined;
   /** For handlers: see `HandlerDefinition.schedules`. */

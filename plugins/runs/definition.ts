@@ -10,6 +10,7 @@ import {
   type StandardSchema,
   type TopicRef,
   warnOfUnknownOptions,
+  type ZnodeDefinition,
 } from '../../core/hooks/index.ts';
 import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
@@ -45,8 +46,11 @@ export interface RunSettings<Topic extends TopicRef, Options, Input>
   readonly keepMs?: number;
   /** Defaults for the options of every step. */
   readonly retry?: StepRetry;
-  /** How many runs execute steps at once on each thread. The configuration can override it. Default 100, and 10 for jobs. */
-  readonly concurrency?: number;
+  /**
+   * How many runs execute steps at once on each thread. To change it at run time, pass a znode with a default. The configuration can
+   * override it. Default 100, and 10 for jobs.
+   */
+  readonly concurrency?: number | ZnodeDefinition<unknown, number>;
   /** Validates the handler's `options`. Without a schema, the workflow accepts no options. */
   readonly options?: StandardSchema<unknown, Options>;
   /** Runs as a last step, once a run has failed and is undone. If it fails too, that only sets the label `problem`. */

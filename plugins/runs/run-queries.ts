@@ -32,7 +32,7 @@ export interface RunsRuntime {
   statusOf(pipeline: string): Promise<{
     readonly state: string;
     readonly running?: number | undefined;
-    readonly tasks?: { readonly running: number } | undefined;
+    readonly tasks?: { readonly running: number; readonly isPaused?: boolean | undefined } | undefined;
     readonly problemKeys?: number | undefined;
     readonly work?:
       | (Pick<RunCounts, 'waiting' | 'delayed' | 'running' | 'uncountedPartitions'> & { readonly failed?: number })

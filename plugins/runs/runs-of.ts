@@ -292,6 +292,12 @@ export class Runs<Data = unknown, Result = unknown> {
     await this.#runtime.resume(this.#pipeline);
   }
 
+  /** Whether it is paused: by `pause`, on the web page, or with its whole pipeline. */
+  async isPaused(): Promise<boolean> {
+    const { state, tasks } = await this.#runtime.statusOf(this.#pipeline);
+    return state === 'paused' || tasks?.isPaused === true;
+  }
+
   /** Emits what the run's steps `write`, from its start, and last its status. Then it completes. */
   stream<Chunk = unknown>(key: string): Observable<StreamChunk<Chunk> | End>;
   /** With `holds`, it also says when the run is held, and when it continues. */

@@ -22,3 +22,11 @@ export const PAYMENT: PaymentSchema = { '~standard': { version: 1, vendor: 'test
 export const ASYNC_PAYMENT: PaymentSchema = {
   '~standard': { version: 1, vendor: 'test', validate: async (value) => validate(value) },
 };
+
+export const NUMBER: StandardSchema<number> = {
+  '~standard': {
+    version: 1,
+    vendor: 'test',
+    validate: (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] }),
+  },
+};

@@ -85,6 +85,7 @@ interface HandlerFactory {
   readonly warnings: readonly string[];
   /** From the configuration, or else from the plugin. */
   readonly concurrency: number;
+  readonly concurrencyZnode: StepRecipe<Handler>['concurrencyZnode'];
   readonly hasState: boolean;
   readonly hasTasks: boolean;
   readonly keepHandledMs?: number | undefined;
@@ -412,8 +413,21 @@ async function checkHandler(
       startTimer,
     });
   };
-  const { view, keepHandledMs, schedules } = recipe;
-  return { name, plugin, config, pool, warnings, ...facts, view, keepHandledMs, startOn, schedules, open };
+  const { view, keepHandledMs, schedules, concurrencyZnode } = recipe;
+  return {
+    name,
+    plugin,
+    config,
+    pool,
+    warnings,
+    ...facts,
+    view,
+    keepHandledMs,
+    startOn,
+    schedules,
+    concurrencyZnode,
+    open,
+  };
 }
 
 /** A warning if `perKey.concurrent` is above 1 for a handler without tasks, where it has no effect. Otherwise null. */

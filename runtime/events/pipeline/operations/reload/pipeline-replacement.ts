@@ -22,7 +22,6 @@ import type { LettersTopic } from '../../event-path/dead-letters/dead-letters.ts
 import type { Intake } from '../../event-path/intake/intake.ts';
 import {
   checkLimits,
-  inFlightMaxOf,
   joinGroup,
   lettersTopicOf,
   logsFor,
@@ -134,10 +133,7 @@ export class PipelineReplacement {
       if (pipeline.status().state === 'paused') successor.pause();
     }
     if (this.#topic !== null) successor.take(this.#created, this.#topic);
-    if (this.#setsLimits && this.#wanted?.handler) {
-      const { config: handler, concurrency } = this.#wanted.handler;
-      successor.stages.sink?.sink.setLimits({ handler, concurrency, inFlightMax: inFlightMaxOf(this.#wanted) });
-    }
+    if (this.#setsLimits && this.#wanted !== null) successor.stages.sink?.limits.apply(this.#wanted);
     if (this.#wanted !== null) successor.start();
   }
 

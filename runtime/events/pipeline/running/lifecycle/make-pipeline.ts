@@ -9,7 +9,6 @@ import type { CloudEvent, EventInit } from '../../../../../core/events/envelope/
 import { stateTopicOf } from '../../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../../../../core/events/results/reply.ts';
-import { CREDITS_PER_SLOT } from '../../../../../core/events/scheduling/index-plan.ts';
 import { deadLetterTopicOf } from '../../../../../core/events/topics/names.ts';
 import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../../core/hooks/steps.ts';
@@ -57,13 +56,10 @@ import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
+import { inFlightMaxOf, SinkLimits } from './sink-limits.ts';
 
 const BATCH_SIZE = 256;
 const DURABLE_BATCH_SIZE = 1024;
-/** The default of `inFlightMax` is within these. Each credit may be a gap in the offset's znode, which ends at a MiB. */
-const IN_FLIGHT = { min: 1024, max: 25_000 };
-/** Operators commit thousands of events at once, and run the next batches meanwhile. */
-const OPERATORS_IN_FLIGHT = 4096;
 
 /** What all pipelines of a process share. */
 export interface PipelineServices {
@@ -413,13 +409,18 @@ async function makeSink(
     hooks,
     seams,
   });
+  const limits = new SinkLimits(sink, checked, contextOf(storedName, topic.name, services));
+  await limits.watch().catch(async (cause: unknown) => {
+    await sink.close();
+    throw new PluginError(plugin, hook, cause);
+  });
   if (hasState) showKeys(checked, sink, services);
   const ready = async (): Promise<void> => {
     await runner.ready().catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
     });
   };
-  return { sink, states: known, ready };
+  return { sink, limits, states: known, ready };
 }
 
 /** @throws PluginError if its topic does not allow its limits */
@@ -510,12 +511,6 @@ async function requireStore(intake: Intake): Promise<void> {
   const { kind, topic } = intake.store;
   if (kind === 'none') throw new Error(`it has state, which needs a propagator such as log: ${whyNoStore(intake)}`);
   if (kind === 'durable') await topic.own.open();
-}
-
-export function inFlightMaxOf({ config, handler, operators }: CheckedPipeline): number {
-  const slots = handler === null ? 1 : handler.concurrency * Math.max(1, handler.config.threads);
-  const least = operators.length > 0 && handler === null ? OPERATORS_IN_FLIGHT : IN_FLIGHT.min;
-  return config.inFlightMax ?? Math.max(least, Math.min(IN_FLIGHT.max, CREDITS_PER_SLOT * slots));
 }
 
 /** Names for failures that no plugin is to blame for. */

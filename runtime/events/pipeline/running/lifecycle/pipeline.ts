@@ -20,6 +20,7 @@ import type { ReleaseMode } from '../../event-path/executor.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { Source } from '../../event-path/source/source.ts';
 import type { Sink } from '../sink/sink.ts';
+import type { SinkLimits } from './sink-limits.ts';
 
 /** A source, and how to end its generator. */
 export interface SourceStage {
@@ -31,6 +32,7 @@ export interface SourceStage {
 
 export interface SinkStage {
   readonly sink: Sink;
+  readonly limits: SinkLimits;
   /** State of its operators; null without operators. */
   readonly states: OperatorStates | null;
   /** Resolves once the handler is loaded wherever it runs; rejects if it cannot be. */

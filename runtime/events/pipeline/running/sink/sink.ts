@@ -320,6 +320,11 @@ export class Sink implements IntakeReader {
     return this.#isAttached && !this.#closing.signal.aborted;
   }
 
+  /** Aborted when it closes, or another sink takes over. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
   get settling(): number {
     return this.#committer.settling;
   }
@@ -576,7 +581,9 @@ export class Sink implements IntakeReader {
     const { limits } = handler;
     this.#options = { ...this.#options, handler, inFlightMax };
     runner.setLimits({ concurrency, limits });
-    this.intake.setLimits({ inFlightMax, limits: runner.limits, fairness: fairnessOf(handler, runner, seams.log) });
+    // Otherwise `run` passes them on.
+    if (this.#isAttached)
+      this.intake.setLimits({ inFlightMax, limits: runner.limits, fairness: fairnessOf(handler, runner, seams.log) });
     this.tasks?.setLimits({ slots: runner.load.slots, limits });
     this.onChange();
   }
