@@ -9,6 +9,10 @@
 
 export type { DeadLetter } from '../../core/events/contracts.ts';
 export type { EntriesOptions, Entry } from '../../core/events/entries/entries.ts';
+
+// It captures the context of its import, which should be that of your program and not that of its first request.
+import '../kit/empty-context.ts';
+
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
 export type { EraseOptions, EraseResult, KeysToErase, NotErased } from '../../core/events/erase/erase-plan.ts';
 export type { LabelFilter, Labels } from '../../core/events/labels/labels.ts';

@@ -3,8 +3,10 @@
  * several hundred files, on every thread, and that was most of a start.
  *
  * The build (app/build/pack-library.ts) turns each module into a function, and leaves a stub in its place that calls `load`. So a
- * module exists once, however it is reached, and runs only when it is needed. Stack traces name the original in
- * `dist/modules`, which has the same lines.
+ * module exists once, however it is reached. Stack traces name the original in `dist/modules`, which has the same lines.
+ *
+ * A module is compiled and run when one of its exports is first read. That may be days later, during a stop, after a deploy has
+ * replaced our files. So `load` fetches the text of all that a module imports, and loads its packages: a static import needs no file later.
  */
 
 import * as fs from 'node:fs';
@@ -16,13 +18,17 @@ import { fileURLToPath } from 'node:url';
 import { isMainThread } from 'node:worker_threads';
 import { CodeCache } from './code-cache.ts';
 
-/** The file has the length of its index in 4 bytes, the index as JSON, and the functions. Paths start in `dist`. */
-export type LibraryIndex = Record<string, readonly [offset: number, length: number]>;
+/**
+ * The file has the length of its index in 4 bytes, the index as JSON, and the functions. Paths start in `dist`. An import is the
+ * position of a module in the index, or the name of a package.
+ */
+export type LibraryIndex = Record<string, readonly [offset: number, length: number, ...imports: (number | string)[]]>;
 
 type ModuleFunction = (
   load: (name: string) => unknown,
   importLater: (specifier: string) => Promise<unknown>,
   meta: Pick<ImportMeta, 'url' | 'resolve'>,
+  defer: (path: string) => object,
 ) => unknown;
 
 const PACK = new URL('./library.pack', import.meta.url);
@@ -31,8 +37,10 @@ const DIST = import.meta.url.replace(/runtime\/kit\/library\.js(\?.*)?$/, '');
 const loadPackage = createRequire(import.meta.url);
 /** It stays open, so a process keeps its version while a deploy replaces the files. */
 const pack = fs.openSync(PACK, 'r');
+const scratch = Buffer.allocUnsafe(32 * 1024);
 const indexBytes = read(0, 4).readUInt32BE();
 const index: LibraryIndex = JSON.parse(read(4, indexBytes).toString());
+const paths = Object.keys(index);
 /** False if the compiler alone has run since. A package has no such file. */
 const isCurrent =
   fs.fstatSync(pack).mtimeMs >= (fs.statSync(new URL(`${DIST}.tsbuildinfo`), { throwIfNoEntry: false })?.mtimeMs ?? 0);
@@ -41,9 +49,13 @@ const cache = new CodeCache(`${fileURLToPath(PACK)}.${isMainThread ? 'main' : 'w
 const loaded = new Map<string, unknown>([
   ['node:fs', asImported(fs)],
   ['node:fs/promises', asImported(fsPromises)],
+  // A module may first run while a test has fake timers on, and would keep their `nextTick`.
+  ['node:process', Object.create(process, { nextTick: { value: process.nextTick } })],
   ['node:timers', asImported(timers)],
   ['node:timers/promises', asImported(timersPromises)],
 ]);
+const sources = new Map<string, string>();
+const deferred = new Map<string, object>();
 
 /** The exports of a module of the library, by its path, or of a package. */
 export function load(name: string): unknown {
@@ -52,14 +64,46 @@ export function load(name: string): unknown {
   return loaded.get(name);
 }
 
-function run(path: string): unknown {
-  const url = DIST + path;
-  if (!isCurrent && !fs.readFileSync(new URL(url), 'utf8').startsWith('// A stub')) {
+/** An object that gets the module's exports when one is first read. They are plain properties from then on, and cost no call. */
+function defer(path: string): object {
+  const exports = deferred.get(path) ?? Object.create(LOAD_ON_READ, { $path: { value: path } });
+  deferred.set(path, exports);
+  return exports;
+}
+
+const LOAD_ON_READ = new Proxy(
+  {},
+  {
+    get(_, name, exports: { readonly $path: string }) {
+      const module = load(exports.$path) as object;
+      Object.defineProperties(exports, Object.getOwnPropertyDescriptors(module));
+      return Reflect.get(module, name);
+    },
+  },
+);
+
+/** Also fetches all that it imports. */
+function sourceOf(path: string): string {
+  const known = sources.get(path);
+  if (known !== undefined) return known;
+  const [offset = 0, length = 0, ...imports] = index[path] ?? [];
+  for (const imported of imports) {
+    if (typeof imported === 'string') load(imported);
+    else sourceOf(paths[imported] ?? '');
+  }
+  if (!isCurrent && !fs.readFileSync(new URL(DIST + path), 'utf8').startsWith('// A stub')) {
     throw new Error(`${path} was compiled after the last full build: run npm run build`);
   }
-  const [offset = 0, length = 0] = index[path] ?? [];
-  const module = cache.run<ModuleFunction>(`${DIST}modules/${path}`, read(4 + indexBytes + offset, length));
-  return module(load, (specifier) => importFrom(url, specifier), { url, resolve: (name) => import.meta.resolve(name) });
+  const source = read(4 + indexBytes + offset, length).toString('latin1');
+  sources.set(path, source);
+  return source;
+}
+
+function run(path: string): unknown {
+  const url = DIST + path;
+  const module = cache.run<ModuleFunction>(`${DIST}modules/${path}`, sourceOf(path));
+  const meta = { url, resolve: (name: string) => import.meta.resolve(name) };
+  return module(load, (specifier) => importFrom(url, specifier), meta, defer);
 }
 
 async function importFrom(parent: string, specifier: string): Promise<unknown> {
@@ -69,8 +113,9 @@ async function importFrom(parent: string, specifier: string): Promise<unknown> {
   return await (Object.hasOwn(index, path) ? Promise.resolve(path).then(load) : import(url));
 }
 
+/** The bytes are valid until the next call. */
 function read(position: number, length: number): Buffer {
-  const bytes = Buffer.allocUnsafe(length);
+  const bytes = length <= scratch.length ? scratch.subarray(0, length) : Buffer.allocUnsafe(length);
   if (fs.readSync(pack, bytes, 0, length, position) < length) throw new Error(`${PACK} is cut off: install it again`);
   return bytes;
 }

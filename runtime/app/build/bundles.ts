@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { compact } from './compact.ts';
 import { toModuleFunction } from './module-function.ts';
 import { DIST, ORIGINALS, packLibrary, replace } from './pack-library.ts';
 import { writeTracedFiles } from './traced-files.ts';
@@ -98,12 +99,12 @@ const replica = await textOf(await startFirst(options, resolve(HERE, './replica-
 // A script has no `import()` of its own.
 replace(
   join(REPLICA, 'replica-thread.bundle'),
-  `(function (require, __dirname, importModule) { 'use strict';
+  compact(`(function (require, __dirname, importModule) { 'use strict';
 const exportsOfStart = [], urlOf = (path) => require('node:url').pathToFileURL(__dirname + '/' + path).href;
-${replica.replaceAll(/\bimport\(/g, 'importModule(')}})`,
+${replica.replaceAll(/\bimport\(/g, 'importModule(')}})`),
 );
 replace(
   join(REPLICA, 'replica-thread.bundled.cjs'),
-  await textOf({ ...options, entryPoints: [resolve(HERE, './replica-starter.js')] }),
+  compact(await textOf({ ...options, entryPoints: [resolve(HERE, './replica-starter.js')] })),
 );
 writeTracedFiles(library);

@@ -20,6 +20,7 @@ const NOT_FOR_THREADS = /^runtime\/app\/(build|page\/site)\//;
 const REQUIRABLE = /^(node:|(rxjs|tapable|comlink|croner)(\/|$))/;
 /** Parsing takes seconds, so the next build reuses the results. */
 const PARSED = join(DIST, '.modules.json');
+const PARTS_OF_PARSER = ['module-function.js', 'variables.js', 'compact.js'];
 
 type Modules = ReadonlyMap<string, ModuleFunction>;
 
@@ -33,10 +34,12 @@ export function packLibrary(): Library {
   const modules = readModules();
   const packed = packable(modules);
   const index: LibraryIndex = {};
+  const numbers = new Map([...packed.keys()].map((path, number) => [path, number]));
   let end = 0;
-  const functions = [...packed].map(([path, { text }]) => {
+  const functions = [...packed].map(([path, { text, imports }]) => {
     const bytes = Buffer.from(text ?? '');
-    index[path] = [end, bytes.length];
+    const files = imports.filter((name) => !name.startsWith('node:'));
+    index[path] = [end, bytes.length, ...files.map((name) => numbers.get(name) ?? name)];
     end += bytes.length;
     return bytes;
   });
@@ -62,8 +65,8 @@ export function isEntryPoint(path: string): boolean {
 }
 
 function readModules(): Modules {
-  const isUsable =
-    existsSync(PARSED) && statSync(PARSED).mtimeMs > statSync(join(import.meta.dirname, 'module-function.js')).mtimeMs;
+  const parsedAtMs = existsSync(PARSED) ? statSync(PARSED).mtimeMs : 0;
+  const isUsable = PARTS_OF_PARSER.every((name) => statSync(join(import.meta.dirname, name)).mtimeMs < parsedAtMs);
   const parsed = new Map<string, ModuleFunction>(isUsable ? JSON.parse(readFileSync(PARSED, 'utf8')) : []);
   const modules = new Map<string, ModuleFunction>();
   for (const path of ['core', 'runtime', 'plugins'].flatMap(modulesIn)) {

@@ -7,4 +7,4 @@ import { CodeCache } from '../../kit/code-cache.ts';
 type Bundle = (load: NodeJS.Require, folder: string, importModule: (url: string) => Promise<unknown>) => void;
 
 const file = join(__dirname, 'replica-thread.bundle');
-new CodeCache(file, 2000).run<Bundle>(file, readFileSync(file))(require, __dirname, (url) => import(url));
+new CodeCache(file, 2000).run<Bundle>(file, readFileSync(file, 'utf8'))(require, __dirname, (url) => import(url));

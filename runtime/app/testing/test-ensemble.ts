@@ -1,11 +1,11 @@
 /** A running test ensemble: its state, its clients, and the faults that a test can inject. `startTestEnsemble` starts it. */
 
+import { lastValueFrom } from 'rxjs/internal/lastValueFrom';
 import { formatSessionId, type PeerId, type SessionId, toPeerId } from '../../../core/kit/ids.ts';
 import { ObservableClient } from '../../client/index.ts';
 import type { LocalClient } from '../../client/local/local-client.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import type { ReplicaStatus } from '../../ensemble/replica/thread-messages.ts';
-import { lastValueFrom } from '../../kit/rxjs.ts';
 import type { Ensemble, EnsembleState } from '../ensemble.ts';
 import type { KafkaFaults } from './kafka-faults.ts';
 import type {

@@ -25,7 +25,7 @@ const pack = readFileSync(new URL(`${DIST}runtime/kit/library.pack`));
 const indexEnd = 4 + pack.readUInt32BE();
 const index: LibraryIndex = JSON.parse(pack.toString('utf8', 4, indexEnd));
 
-type ModuleFunction = (load: (name: string) => unknown, importLater: unknown, meta: object) => unknown;
+type ModuleFunction = (load: (name: string) => unknown, importLater: unknown, meta: object, defer: unknown) => unknown;
 const compiled = new Map<string, (globals: object) => ModuleFunction>();
 
 export interface Surroundings {
@@ -53,7 +53,8 @@ export function loaderOf({ globals, replaced, loading }: Surroundings): (name: s
       await (loaded.has(target) ? null : loading());
       return load(target);
     };
-    return compile(name, globals)(globals)(require, importLater, { url });
+    // No import is deferred, so each module runs on its own thread, whoever first reads its exports.
+    return compile(name, globals)(globals)(require, importLater, { url }, require);
   };
   const load = (given: string): unknown => {
     if (loaded.has(given)) return loaded.get(given);

@@ -14,7 +14,7 @@ const MODULE = new URL('../../../../runtime/kit/code-cache.js', import.meta.url)
 /** On a new thread, because V8 remembers what it has compiled. @returns the script's value */
 async function run(source: string, path = join(folder.path, 'a')): Promise<number> {
   const program = `import('${MODULE}').then(({ CodeCache }) => {
-    process.exitCode = new CodeCache(${JSON.stringify(path)}, 60000).run('a.js', Buffer.from('${source}'));
+    process.exitCode = new CodeCache(${JSON.stringify(path)}, 60000).run('a.js', '${source}');
   })`;
   return (await once(new Worker(program, { eval: true }), 'exit'))[0];
 }
@@ -26,7 +26,12 @@ t('kept code is used again, unless it is damaged or its source has changed', asy
   assert.equal([await run('20 + 1'), statSync(file).ino], [21, ino]);
   assert.is(await run('20 + 2'), 22);
   const good = readFileSync(file);
-  for (const damaged of [good.subarray(0, 100), Buffer.from(good).fill(255, 120, good.length - 20)]) {
+  for (const damaged of [
+    Buffer.alloc(0),
+    Buffer.alloc(50, 255),
+    good.subarray(0, 100),
+    Buffer.from(good).fill(255, 120, good.length - 20),
+  ]) {
     writeFileSync(file, damaged);
     assert.is(await run('20 + 2'), 22);
     assert.not(readFileSync(file).equals(damaged));

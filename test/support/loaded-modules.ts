@@ -1,0 +1,33 @@
+/**
+ * Lists the modules that the main thread of an app loads until its first job has ended, for any built tree. It asks V8 for every file
+ * that it has compiled, so stubs and the files of dependencies count too. Node.js's own modules don't.
+ */
+
+import { execFileSync } from 'node:child_process';
+import { makeTemporaryDirectory } from './temporary-directory.ts';
+
+const PROGRAM = `(async () => {
+  const [{ defineApp }, { defineJob, runsOf }] = [await import('threadkeeper'), await import('threadkeeper/workflow')];
+  const job = defineJob({ name: 'mail', run: () => 'sent' });
+  const app = defineApp({ handlers: [job], config: { ensemble: { dataDir: process.argv[1] } }, log() {} });
+  const jobs = runsOf(app, job);
+  await jobs.result((await jobs.start({})).key);
+  console.log(JSON.stringify([...urls]));
+  await app.stop();
+})()`;
+
+const LISTENER = `const urls = new Set(), session = new (require('node:inspector').Session)();
+session.connect();
+session.on('Debugger.scriptParsed', ({ params: { url } }) => url.startsWith('file:') && urls.add(url));
+session.post('Debugger.enable');`;
+
+/** @param root  the folder with the package.json of a built tree @returns their URLs */
+export function modulesUntilFirstJob(root: string, node = process.execPath): readonly string[] {
+  const data = makeTemporaryDirectory('modules');
+  try {
+    const args = ['--eval', LISTENER + PROGRAM, data.path];
+    return JSON.parse(execFileSync(node, args, { cwd: root, encoding: 'utf8', timeout: 50_000 }));
+  } finally {
+    data.remove();
+  }
+}
