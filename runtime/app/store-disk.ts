@@ -8,6 +8,7 @@ import type { DiskStatus } from '../ensemble/admin/metrics/runtime-report.ts';
 import { seamsWith } from '../events/shared/seams.ts';
 import { type Directories, Disks } from '../events/topics/disk/disks.ts';
 import type { Log } from '../kit/logger.ts';
+import { periodicChecks } from '../kit/periodic-checks.ts';
 
 const LOOK_EVERY_MS = 1000;
 
@@ -18,7 +19,7 @@ interface StoreDiskOptions {
   readonly signal: AbortSignal;
 }
 
-/** Its timer does not keep the process alive. @returns a function that gives the status */
+/** @returns a function that gives the status */
 export function watchStoreDisk(
   directories: Directories,
   { isNeeded, log, signal }: StoreDiskOptions,
@@ -26,6 +27,6 @@ export function watchStoreDisk(
   const options = { seams: seamsWith(log), onlyWarns: true, fixOf: () => FIXES.unused, onChange: () => {} };
   const disks = new Disks(directories, options);
   const status = (): DiskStatus | null => (isNeeded() ? disks.status : null);
-  const timer = setInterval(() => (signal.aborted ? clearInterval(timer) : status()), LOOK_EVERY_MS).unref();
+  periodicChecks.add(LOOK_EVERY_MS, status, signal);
   return status;
 }

@@ -3,10 +3,10 @@
  * to its own heap's limit, and keep 64 MiB of dead buffers besides.
  */
 
-import { clearInterval, setInterval } from 'node:timers';
 import { getHeapStatistics } from 'node:v8';
 import { HIGH_USE } from '../../core/kit/memory-budget.ts';
 import { collectGarbage } from './large-garbage.ts';
+import { periodicChecks } from './periodic-checks.ts';
 import { processBytes, processUse } from './thread-memory.ts';
 
 const LOOK_MS = 100;
@@ -32,8 +32,7 @@ export function limitGarbage(): void {
 }
 
 export function watchGarbage(signal?: AbortSignal): void {
-  const timer = setInterval(limitGarbage, LOOK_MS).unref();
-  signal?.addEventListener('abort', () => clearInterval(timer), { once: true });
+  periodicChecks.add(LOOK_MS, limitGarbage, signal);
 }
 
 function allocatedBytes(): number {

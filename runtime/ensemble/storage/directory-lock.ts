@@ -36,6 +36,7 @@
 import fs from 'node:fs';
 import { isMainThread, threadId } from 'node:worker_threads';
 import { machineMs } from '../../kit/clock.ts';
+import { periodicChecks } from '../../kit/periodic-checks.ts';
 import { DirectoryInUseError, lacksHardLinks, systemCodeOf } from './errors.ts';
 import {
   bootId,
@@ -181,10 +182,10 @@ function hold(directory: string, number: number, me: ProcessIdentity, options: L
   timer.unref();
   // A successor removes this lock too.
   const onGone = (): void => (isOvertaken(directory, number, me) ? options.onLost() : options.onDeleted?.());
-  const watch = options.onDeleted && watchDeletion(path, onGone);
+  const stopWatching = options.onDeleted && watchDeletion(path, onGone);
   return {
     release() {
-      clearInterval(watch);
+      stopWatching?.();
       for (const descriptor of descriptors.splice(0)) fs.close(descriptor, () => {});
       clearInterval(timer);
       const holder = readHolder(directory, number);
@@ -200,16 +201,16 @@ function hold(directory: string, number: number, me: ProcessIdentity, options: L
 }
 
 /** It takes two looks, so that a script can remove its directory right before it closes. */
-function watchDeletion(path: string, onDeleted: () => void): NodeJS.Timeout {
+function watchDeletion(path: string, onDeleted: () => void): () => void {
   let misses = 0;
-  return setInterval(() => {
+  return periodicChecks.add(LOOK_EVERY_MS, () => {
     try {
       misses = mtimeOf(path) === null ? misses + 1 : 0;
     } catch {
       return;
     }
     if (misses === 2) onDeleted();
-  }, LOOK_EVERY_MS).unref();
+  });
 }
 
 /** Also true if another process has replaced the directory. False if the directory cannot be read at the moment. */

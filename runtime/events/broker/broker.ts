@@ -15,6 +15,7 @@ import { JOURNAL_FOLDER } from '../../../core/events/log/journal-record.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { FileSystem } from '../../ensemble/storage/file-system.ts';
+import { periodicChecks } from '../../kit/periodic-checks.ts';
 import type { ApiHandlers, ServeRequest } from '../shared/api-handlers.ts';
 import type { ErasedRecords } from '../storage/partition/erase-pass.ts';
 import { settled } from '../storage/partition/group-sync.ts';
@@ -75,7 +76,7 @@ export class Broker {
   readonly #rounds: SyncRounds;
   readonly #written: WrittenPartitions;
   readonly #ahead = new ReadAhead();
-  readonly #cleaner: NodeJS.Timeout;
+  readonly #stopCleaning: () => void;
   readonly #cleaning = new CleaningRounds<PartitionHome>({
     clean: (home) => this.#cleanStep(home),
     onFailure: ({ topic, partition }, error) =>
@@ -96,8 +97,7 @@ export class Broker {
     this.#journal = name === undefined ? null : new Journal({ directory, name, files, warn, onFailed: this.#onFailed });
     this.#rounds = new SyncRounds(this.#journal);
     this.#written = new WrittenPartitions(files, options.directory);
-    this.#cleaner = setInterval(() => this.#clean(), CLEAN_EVERY_MS);
-    this.#cleaner.unref();
+    this.#stopCleaning = periodicChecks.add(CLEAN_EVERY_MS, () => this.#clean());
   }
 
   /** The partitions that are open. */
@@ -125,12 +125,18 @@ export class Broker {
       from,
       homes: () => this.homes,
     };
-    const produce = (request: RequestOf<typeof apis.produce>) => appendRecords(request, place);
+    const produce = (request: RequestOf<typeof apis.produce>) => {
+      periodicChecks.noteWork();
+      return appendRecords(request, place);
+    };
     const isClosed = ({ topic, partition, producerId }: JoiningBatch): boolean =>
       this.#find(topic, partition)?.log.hasOpenTransaction(producerId) === false;
     return {
       produce: ask === null ? produce : gated(produce, { ask, isClosed }),
-      fetch: (request, { context }) => fetchRecords(place, request, context.signal),
+      fetch: (request, { context }) => {
+        periodicChecks.noteWork();
+        return fetchRecords(place, request, context.signal);
+      },
       ...offsetHandlers(place, this.#options),
     };
   }
@@ -235,7 +241,7 @@ export class Broker {
   /** Syncs everything that was appended, and closes all files. Idempotent. */
   async closeAll(): Promise<void> {
     this.#isClosed = true;
-    clearInterval(this.#cleaner);
+    this.#stopCleaning();
     this.#cleaning.stop();
     await Promise.all([...this.#homes.values()].map((home) => this.close(home)));
     await this.#journal?.empty();
@@ -244,7 +250,7 @@ export class Broker {
   /** Ends without closing anything, like a killed thread. */
   abandon(): void {
     this.#isClosed = true;
-    clearInterval(this.#cleaner);
+    this.#stopCleaning();
     this.#cleaning.stop();
     this.#homes.clear();
     this.#journal?.keep();

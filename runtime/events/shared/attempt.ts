@@ -11,6 +11,7 @@
 
 import { timeoutFailure } from '../../../core/events/results/failure.ts';
 import { ATTEMPT_KINDS, type AttemptKind, graceMsOf } from '../../../core/events/scheduling/attempt-kinds.ts';
+import { periodicChecks } from '../../kit/periodic-checks.ts';
 import type { StartTimer } from './seams.ts';
 
 /** Runs a call inside the plugins' contexts. @param values  one for each module, beginning with the module at index `from` */
@@ -54,6 +55,8 @@ export class Attempt<Work, Value> {
   #controller: AbortController | null = null;
   #interruption: Interruption | null = null;
   #stopTimer: (() => void) | null = null;
+  /** False before `run`: an attempt can be abandoned that has never begun. */
+  #isOpenWork = false;
 
   constructor(caller: Caller<Work, Value>, work: Work, timeoutMs = caller.timeoutMs) {
     this.work = work;
@@ -77,6 +80,8 @@ export class Attempt<Work, Value> {
    * @param contexts  its values of the hook `callContext`
    */
   run(contexts?: readonly unknown[]): void {
+    periodicChecks.beginWork();
+    this.#isOpenWork = true;
     let called: Value | Promise<Value>;
     try {
       called = this.#caller.prepare === undefined ? this.#call(contexts) : this.#prepareAndCall(contexts);
@@ -103,7 +108,7 @@ export class Attempt<Work, Value> {
   /** Aborts the call and never reports it, because its caller has closed. */
   abandon(reason: Error): void {
     this.status = 'ended';
-    this.#stopTimer?.();
+    this.#release();
     if (!this.isAborted) this.#interrupt({ type: 'aborted', reason });
   }
 
@@ -149,8 +154,14 @@ export class Attempt<Work, Value> {
   #end(ending: Ending<Value>, status: 'ended' | 'overdue' = 'ended'): void {
     if (this.status !== 'running') return;
     this.status = status;
-    this.#stopTimer?.();
+    this.#release();
     this.#caller.onEnd(this, this.#interruption ?? ending);
+  }
+
+  #release(): void {
+    this.#stopTimer?.();
+    if (this.#isOpenWork) periodicChecks.endWork();
+    this.#isOpenWork = false;
   }
 
   #setTimer(ms: number, onTime: () => void): void {

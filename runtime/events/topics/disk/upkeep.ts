@@ -6,6 +6,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { isRunCancel } from '../../../../core/events/envelope/run-cancel.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicLog } from '../topic-log.ts';
@@ -52,10 +53,8 @@ export class Upkeep {
     this.disk = directories ? new Disks(directories, { seams, onChange, fixOf: (topic) => this.#fixOf(topic) }) : null;
   }
 
-  /** Its timer does not keep the process alive. */
   start(readersOf: ReadersOf): void {
-    const timer = setInterval(() => this.#tick(readersOf), TICK_MS).unref();
-    this.#options.signal.addEventListener('abort', () => clearInterval(timer), { once: true });
+    periodicChecks.add(TICK_MS, () => this.#tick(readersOf), this.#options.signal);
     this.disk?.look();
   }
 

@@ -80,6 +80,8 @@ export class TransactionCoordinator {
   readonly #parts: CoordinatorParts;
   readonly #records = new Map<string, TransactionRecord>();
   #reading: Promise<void> | null = null;
+  /** Wakes `#maintain`, which sleeps while no client has used a transactional id. */
+  #onRecord: (() => void) | null = null;
 
   constructor(parts: CoordinatorParts) {
     this.#parts = parts;
@@ -231,6 +233,7 @@ export class TransactionCoordinator {
     const { znodes, seams } = this.#parts;
     const record = new TransactionRecord(transactionalId, { znodes, clock: seams.clock });
     this.#records.set(transactionalId, record);
+    this.#onRecord?.();
     return record;
   }
 
@@ -280,6 +283,7 @@ export class TransactionCoordinator {
       for (let at = 0; at < due.length; at += AT_ONCE) {
         await Promise.all(due.slice(at, at + AT_ONCE).map((record) => this.#maintainOne(record)));
       }
+      if (this.#records.size === 0) await new Promise<void>((resolve) => (this.#onRecord = resolve));
       await seams.clock.wait(LOOKS_EVERY_MS, signal);
     }
   }

@@ -22,6 +22,7 @@ import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { isError } from '../../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
 import { keepOutputFlowing } from '../../../../kit/logger.ts';
+import { periodicChecks } from '../../../../kit/periodic-checks.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { writerOf } from '../../../shared/pipeline-log.ts';
 import { flatten } from './flat-deliveries.ts';
@@ -224,6 +225,7 @@ class PoolThread implements HandlerThread {
   }
 
   post(message: SlotMessage): void {
+    if (message.type !== 'ping') periodicChecks.noteWork();
     if (message.type === 'start task' || message.type === 'tasks') this.#pulseWatch?.onTask();
     if (message.type !== 'runs') return this.#port.postMessage(message);
     const { deliveries } = message;

@@ -20,6 +20,7 @@ import { messageOf } from '../../../../../core/kit/errors.ts';
 import { plainFields } from '../../../../../core/kit/log-fields.ts';
 import { watchGarbage } from '../../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../../kit/large-garbage.ts';
+import { periodicChecks } from '../../../../kit/periodic-checks.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import type { EnterContexts } from '../../../shared/attempt.ts';
@@ -148,7 +149,7 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
   };
   const onOverdue = (): void => outbox.send({ type: 'overdue' });
   const slots = new Slots({ loaded, enter, table, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
-  setInterval(() => trimCaches(outbox), TRIM_MS);
+  periodicChecks.add(TRIM_MS, () => trimCaches(outbox));
   watchGarbage();
   outbox.send({ type: 'loaded', unit: slots.unit });
   port.on('message', (message: SlotMessage | { readonly type: 'close' }) => {

@@ -6,6 +6,7 @@
  */
 
 import { blockLimitMsOf } from '../../../../../core/events/scheduling/attempt-kinds.ts';
+import { periodicChecks } from '../../../../kit/periodic-checks.ts';
 import type { SharedTable } from './shared-table.ts';
 
 const CHECKS_PER_TIMEOUT = 4;
@@ -65,6 +66,7 @@ export class PulseWatch {
 
   #check(): void {
     const { table, work, timeoutMs, ping, onBlocked } = this.#options;
+    if (work.hasTasks()) periodicChecks.noteWork();
     const { pulse } = table;
     if (pulse === this.#pulse) {
       this.#stillMs += this.#everyMs;

@@ -7,12 +7,12 @@
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { clearInterval, setInterval } from 'node:timers';
 import { SLOW_START_MS } from '../../../../../core/events/scheduling/slow-start.ts';
 import { HIGH_USE } from '../../../../../core/kit/memory-budget.ts';
 import { preciseMs } from '../../../../kit/clock.ts';
 import { isTight, limitGarbage, watchGarbage } from '../../../../kit/container-garbage.ts';
 import { collectGarbage } from '../../../../kit/large-garbage.ts';
+import { periodicChecks } from '../../../../kit/periodic-checks.ts';
 import { type MemoryUse, memoryUse, threadBudget } from '../../../../kit/thread-memory.ts';
 import type { MemoryStatus } from '../pipeline-status.ts';
 
@@ -44,8 +44,7 @@ export class MemoryWatch {
     this.#hasCrashed = this.#unwritten !== null && isLeftOver(this.#unwritten);
     if (this.hasCrashed || this.budget.limitBytes <= SMALL_BYTES) this.#writeFile();
     watchGarbage(signal);
-    const timer = setInterval(() => this.#look(), LOOK_MS).unref();
-    signal.addEventListener('abort', () => clearInterval(timer), { once: true });
+    periodicChecks.add(LOOK_MS, () => this.#look(), signal);
   }
 
   /** Only at first, so that a later reload begins no slow start. */

@@ -10,6 +10,7 @@ import type { BrokerGroups, EventLogAccess } from '../../../../../core/hooks/ste
 import type { TreeAccess, WatchZnode } from '../../../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
+import { periodicChecks } from '../../../../kit/periodic-checks.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { instantOf, type Seams, systemClock } from '../../../shared/seams.ts';
 import type { Znodes } from '../../../shared/znodes.ts';
@@ -224,6 +225,7 @@ export class RunningPipelines {
   }
 
   #complete(topic: string, given: readonly EventInit[]): readonly CloudEvent[] {
+    periodicChecks.noteWork();
     const { topics, hooks } = this.services;
     const events = topics.completeAll(given, '/api');
     return hooks.publishing.isUsed() ? events.map((event) => hooks.publishing.call(event, topic)) : events;

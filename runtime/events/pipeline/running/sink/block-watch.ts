@@ -1,15 +1,15 @@
 /** Notices when synchronous code has blocked the pipelines' thread. Commits wait meanwhile, which would look like a slow disk. */
 
 import { performance } from 'node:perf_hooks';
-import { clearInterval, setInterval } from 'node:timers';
 import { STALL_MS } from '../../../../../core/events/scheduling/stall.ts';
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { preciseMs } from '../../../../kit/clock.ts';
+import { periodicChecks } from '../../../../kit/periodic-checks.ts';
 import { taskActivities } from '../../base/handler/task-activity.ts';
 
-const LOOK_MS = 250;
+const LOOK_MS = 200;
 /** A shorter delay is ordinary load. */
-const LATE_MS = 250;
+const LATE_MS = 300;
 /** Blocks are reported once those that ended within `STALL_MS` add up to this. */
 const REPORTED_MS = 3000;
 const LOG_AGAIN_MS = 60_000;
@@ -28,8 +28,7 @@ export class BlockWatch {
 
   constructor(log: PluginLog, signal: AbortSignal) {
     this.#log = log;
-    const timer = setInterval(() => this.look(), LOOK_MS).unref();
-    signal.addEventListener('abort', () => clearInterval(timer), { once: true });
+    periodicChecks.add(LOOK_MS, () => this.look(), signal);
   }
 
   /** @returns a sentence if the thread has just been blocked, or else null */
