@@ -129,7 +129,7 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
 };
 
 const TOP_LEVEL = new Set(
-  'ARCHITECTURE.md CHANGELOG.md LICENSE MIGRATION.md README.md biome.json bin core cosmiconfig.json docs examples package-lock.json package.json plugins runtime test tsconfig.json'.split(
+  'ARCHITECTURE.md CHANGELOG.md LICENSE MIGRATION.md README.md biome.json bin core cosmiconfig.json docs examples llms.txt package-lock.json package.json plugins runtime test tsconfig.json'.split(
     ' ',
   ),
 );
@@ -229,7 +229,7 @@ repository('no open points, silenced checks or places of one machine in any text
 repository('what a page links to is there', () => {
   assertNone(
     files
-      .filter((path) => path.endsWith('.md'))
+      .filter((path) => path.endsWith('.md') || path === 'llms.txt')
       .flatMap((path) =>
         [...read(path).matchAll(/\]\((?![a-z]+:|#)([^)#\s]+)/g)]
           .map(([, link = '']) => posix.join(posix.dirname(path), link))

@@ -102,7 +102,7 @@ t('the package type-checks at every door, and runs what init writes', async () =
 
 t('every link of a page in the package leads to a file and a heading in the package', () => {
   const pages = readdirSync(installed, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.md'));
-  const links = pages.flatMap((page) =>
+  const links = ['llms.txt', ...pages].flatMap((page) =>
     [...readFileSync(join(installed, page), 'utf8').matchAll(/\]\((?![a-z]+:)([^)#\s]*)(?:#([^)\s]+))?\)/g)].map(
       ([, link = '', heading]) => ({
         page,

@@ -1,10 +1,11 @@
 /**
- * The files that the README and the first pages of the manual have their reader save. pages.test.ts runs their other programs, and
+ * The files that the README, llms.txt and the first pages of the manual have their reader save. pages.test.ts runs their other programs, and
  * install/shop.test.ts those of getting-started.md, which need Zod and tsx.
  */
 
-import { appendFileSync, existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { appendFileSync, existsSync, rmSync, symlinkSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -30,6 +31,34 @@ async function outputOf(options: CommandOptions, args: readonly string[] = []): 
   assert.is(exitCode, 0, stdout + stderr);
   return stdout;
 }
+
+testPage('README.md', 'its first program charges once, and ships after a restart', async (cwd) => {
+  let output = '';
+  await whileRunning({ cwd, main: 'order.mjs' }, async (prints, program) => {
+    await prints(/^charged for tea$/m);
+    await program.signal('SIGINT');
+    output = program.stdout;
+  });
+  await whileRunning({ cwd, main: 'order.mjs' }, async (_prints, program) => {
+    await eventually(() => (output + program.stdout).includes('shipped'));
+    assert.is(output + program.stdout, 'charged for tea\nshipped tea\n');
+  });
+});
+
+testPage('llms.txt', 'its plugins, service and tests do what it says', async (cwd) => {
+  symlinkSync(resolve(import.meta.dirname, '../../../node_modules/rxjs'), join(cwd, 'node_modules/rxjs'));
+  const apart = (folder: string) => ({ cwd, env: { THREADKEEPER_DATA_DIR: folder, PORT: '0' } });
+  assert.is(await outputOf({ ...apart('shop'), main: 'main.mjs' }), '20 GBP\n30 GBP\n');
+  assert.match(await outputOf({ cwd, main: 'shop.test.mjs', nodeArgs: ['--test-reporter=tap'] }), /^# pass 2$/m);
+
+  // The service is a project of its own.
+  rmSync(join(cwd, '.threadkeeperrc.json'));
+  await whileRunning({ ...apart('service'), main: 'server.mjs' }, async (prints, server) => {
+    assert.is(await (await fetch(await prints(/^http:.*(?=\n)/m))).text(), '87d28eb2');
+    await prints(/^leader true$/m);
+    assert.is(await server.signal('SIGTERM'), 0, server.stderr);
+  });
+});
 
 testPage('README.md', 'its plugins, lock and leader print what its comments say', async (cwd, { text }) => {
   appendFileSync(join(cwd, 'main.mjs'), /^## Locks and leaders$.*?^```js$(.*?)^```$/ms.exec(text)?.[1] ?? '');

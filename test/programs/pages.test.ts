@@ -20,6 +20,7 @@ const pages = manual.map((path) => ({ path, page: readPage(path) }));
 /** The pages whose reader saves files. */
 const PROJECTS = [
   'README.md',
+  'llms.txt',
   'docs/apps.md',
   'docs/configuration.md',
   'docs/deploying.md',

@@ -17,10 +17,14 @@ export interface Page {
   readonly files: ReadonlyMap<string, string>;
 }
 
-/** The paths of the README, the guides and their reference pages. */
+/** The paths of the README, llms.txt, the guides and their reference pages. */
 export function manualPages(): readonly string[] {
   const inFolder = (folder: string) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`);
-  return ['README.md', ...inFolder('docs'), ...inFolder('docs/reference')].filter((path) => path.endsWith('.md'));
+  return [
+    'README.md',
+    'llms.txt',
+    ...['docs', 'docs/reference'].flatMap(inFolder).filter((path) => path.endsWith('.md')),
+  ];
 }
 
 /** @param until  a heading at which to stop, for a page that replaces a file later */
