@@ -1,7 +1,7 @@
 /** The starts that a job's key remembers, and what becomes of one that is sent again (E338). */
 
 import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
-import { DATA_DIGEST_CHARS, dataDigestOf, identityOf, reusedIdWarning } from '../runs/ids.ts';
+import { DATA_DIGEST_CHARS, dataDigestOf, isSameStart, reusedIdWarning } from '../runs/ids.ts';
 import {
   DROP_REASONS,
   findOriginal,
@@ -85,7 +85,7 @@ function rejoin(turn: Turn, job: Job, input: StartInput): void {
     return;
   }
   // Like a step that is retried with new code, the job keeps its id and its checkpoint.
-  if (workflowcorrected !== undefined && isExhausted(job) && identityOf(first) === identityOf(start.event))
+  if (workflowcorrected !== undefined && isExhausted(job) && isSameStart(first, start.event))
     job.start = { ...start, id: job.start.id };
   if (workflowcall === 'retry') retry(turn, job);
   addCaller(turn, job, caller);

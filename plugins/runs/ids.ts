@@ -48,6 +48,15 @@ export function identityOf({ source, id, redriveof, workflowowned, withdrawid }:
   return digestOf(source, redriveof ?? id);
 }
 
+/** Compares two starts of one key. A generated key has only one child, whose source changes if its parent's pipeline is renamed. */
+export function isSameStart(one: StartId, other: StartId): boolean {
+  return (hasGeneratedKey(one) && hasGeneratedKey(other)) || identityOf(one) === identityOf(other);
+}
+
+function hasGeneratedKey({ workflowowned }: StartId): boolean {
+  return workflowowned !== undefined && workflowowned !== CHOSEN_KEY;
+}
+
 /** Tells whether a repeat has the data of its original. */
 export function dataDigestOf(data: unknown): string {
   return digestOf(data).slice(0, DATA_DIGEST_CHARS);

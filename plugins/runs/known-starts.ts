@@ -5,7 +5,7 @@
  * Most keys get one start, and its run has that event anyway. So the list is stored only from a key's second start on.
  */
 
-import { IDS_MAX, identityOf, type StartId } from './ids.ts';
+import { IDS_MAX, identityOf, isSameStart, type StartId } from './ids.ts';
 
 /** Why a start has led to no run. */
 export const DROP_REASONS = {
@@ -48,11 +48,16 @@ export function withStart(
 }
 
 export function findStart(key: KeyStarts, start: StartId): KnownStart | undefined {
-  return findIdentity(key, identityOf(start));
+  if (key.event !== undefined && isSameStart(key.event, start)) return { run: key.number ?? 0 };
+  return findInList(key.starts, identityOf(start));
 }
 
 export function findIdentity({ starts, event, number = 0 }: KeyStarts, identity: string): KnownStart | undefined {
   if (event !== undefined && identity === identityOf(event)) return { run: number };
+  return findInList(starts, identity);
+}
+
+function findInList(starts: KnownStarts | undefined, identity: string): KnownStart | undefined {
   const stored = starts?.findLast(([known]) => known === identity);
   if (stored === undefined) return undefined;
   const [, atMs, run, digest, dropped] = stored;

@@ -20,6 +20,9 @@ export const INTERRUPTED_JOB = 'InterruptedJob';
 /** The name of the cause with which a key says that it no longer knows how a replaced child has ended. */
 export const FORGOTTEN_CHILD = 'ForgottenChild';
 
+/** The name of the cause with which a key says that it has no trace of a child. */
+export const UNKNOWN_CHILD = 'UnknownChild';
+
 /** Why a child that is ending holds its parent. */
 export const PAUSED = 'its pipeline is paused, so it cannot end. Both continue once you resume it';
 
@@ -65,7 +68,9 @@ export function noticeTo(to: string, whyHeld: string | undefined): LaterReply {
   return { to, error: Object.assign(new RequestError('dead-letter', message), { cause }) };
 }
 
-/** The reply to a parent whose child was erased, or has never begun. */
+/** The reply to a parent whose child was erased, has expired, or has never begun. */
 export function noChild(to: string | null): LaterReply {
-  return { to, error: new RequestError('cancelled', 'its key has no such run') };
+  const message = 'its key has no such run';
+  const cause = errorOf({ name: UNKNOWN_CHILD, message });
+  return { to, error: Object.assign(new RequestError('cancelled', message), { cause }) };
 }

@@ -229,8 +229,13 @@ function changesOfRun(key: string, run: WorkflowRun | undefined, since: Progress
   if (unreportedFailure(run) !== undefined) return [];
   // A retry has come during `onFailure`, so the job continues without an end.
   if (since.unreported !== undefined) return [{ key, phase, ...since.unreported }];
-  const failed = steps.filter((step) => hasFailedSince(step, since));
+  const failed = steps.filter((step) => hasFailedSince(step, since) && !isCauseOfEnd(step, run));
   return failed.map(({ attempts: attempt, error }) => ({ key, phase, attempt, error }));
+}
+
+/** Such a failure is reported with the run's end, which comes after the undos. */
+function isCauseOfEnd({ status, error = '' }: StepRecord, run: WorkflowRun): boolean {
+  return run.undoing === 'failed' && status === 'failed' && Boolean(run.error?.includes(error));
 }
 
 function hasFailedSince(step: StepRecord, since: Progress): boolean {

@@ -46,6 +46,8 @@ export interface StepRecord extends Attempts {
   status: 'pending' | 'done' | 'failed' | 'abandoned';
   /** When `run` first asked for it, in milliseconds since 1970. */
   readonly startedAtMs: number;
+  /** For an open `waitFor`: its `match`, unless that has over 2,000 bytes. */
+  match?: Readonly<Record<string, unknown>> | undefined;
   /** For `waitFor`, the event; absent after a timeout. */
   result?: unknown;
   /** The `code` of the error that the step failed with. */

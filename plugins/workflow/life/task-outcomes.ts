@@ -2,7 +2,7 @@
 
 import type { EmittedEvent, TaskOutcome } from '../../../core/hooks/index.ts';
 import { idOf, labelOf } from '../../runs/run-state.ts';
-import { cancelOfOrphan, hearChild } from '../steps/child.ts';
+import { cancelOfOrphan, hearChild, reportUnknownChild } from '../steps/child.ts';
 import { endCall } from '../steps/send.ts';
 import { endStep } from '../steps/step.ts';
 import type { TaskData } from '../stored/records.ts';
@@ -19,6 +19,7 @@ export function recordOutcome({ run, cached: { replay }, workflow, warn }: Turn,
   if (record.kind === 'child') hearChild(run, record, outcome, thenEveryMs);
   else if (record.kind === 'call') endCall(run, record, outcome, thenEveryMs);
   else endStep(run, record, outcome);
+  if (record.stop !== undefined) reportUnknownChild(run, record, outcome, warn);
   if (record.hasLost && record.status === 'done')
     warn('late step', `${labelOf(record)} has succeeded after its branch lost a race. It is undone only if the run is`);
   const request = replay?.requests.get(idOf(record));

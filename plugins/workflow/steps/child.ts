@@ -19,7 +19,7 @@ import type { RunPlugin } from '../../runs/definition.ts';
 import { failureOf, messageOf, NO_REPLY_CODE, propertiesOf, stackOf, UsageError } from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
 import { faultInOptions } from '../../runs/options.ts';
-import { CHOSEN_KEY, FORGOTTEN_CHILD, INTERRUPTED_JOB, NOTICES, TAKEN } from '../../runs/owner.ts';
+import { CHOSEN_KEY, FORGOTTEN_CHILD, INTERRUPTED_JOB, NOTICES, TAKEN, UNKNOWN_CHILD } from '../../runs/owner.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import type { ChildOptions } from '../context.ts';
@@ -180,6 +180,15 @@ function onStopped(run: Run, record: StoredStep, stop: ChildStop, { result, erro
     record.hasNoEffect = true;
     close(run, record);
   } else if (error.code !== 'discarded') run.hold(record, failureOf(error));
+}
+
+/** Such a child has usually never begun, so its undo must not run. But it may have finished, which nobody can tell any more. */
+export function reportUnknownChild({ head }: Run, record: StoredStep, { error }: TaskOutcome, warn: Warn): void {
+  if (propertiesOf(error?.cause).name !== UNKNOWN_CHILD || !record.hasUndo || head.skipsUndo) return;
+  const { key, topic } = record.child ?? {};
+  const why = `key ${JSON.stringify(key)} of ${topic} has no such run`;
+  const advice = 'It has never begun, was erased, or has outlived its keepMs. If it had finished, undo it yourself';
+  warn('unknown child', `the undo of ${labelOf(record)} does not run, because ${why}. ${advice}`);
 }
 
 interface Stopping {

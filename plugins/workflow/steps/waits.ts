@@ -5,11 +5,12 @@
  * the runtime puts after the events that were stored before it, or with an event that was stored after it.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, parseTime, type Timer } from '../../../core/hooks/index.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { faultInNumbers, faultInOptions } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
-import { asStored, check, copyOf, type Outcome, writeOutput } from '../../runs/values.ts';
+import { asStored, check, copyOf, type Outcome, sizeOf, writeOutput } from '../../runs/values.ts';
 import type { WaitOptions } from '../context.ts';
 import { RacedWait, type SimilarWaits } from '../old-rules/lost-waits.ts';
 import { type Match, sortedFields } from '../replay/open-waits.ts';
@@ -19,6 +20,8 @@ import type { Run } from '../stored/run.ts';
 import { WaitCounts } from './wait-counts.ts';
 
 const OPTIONS = ['timeoutMs', 'schema', 'match'];
+/** A stored `match` is only for readers, so it must not crowd out the run's steps. */
+const SHOWN_MATCH_BYTES_MAX = 2000;
 
 export function sleep(replay: Replay, name: string, ms: number): Promise<never> {
   const fault = ms === undefined ? 'needs a number of milliseconds' : faultInNumbers({ ms });
@@ -103,11 +106,28 @@ export class Wait extends Request {
 
   begin(run: Run): void {
     const { timeoutMs } = this;
-    run.begin(this, timeoutMs === undefined ? {} : { dueAtMs: Math.ceil(run.nowMs + Math.max(0, timeoutMs)) });
+    const deadline = timeoutMs !== undefined && { dueAtMs: Math.ceil(run.nowMs + Math.max(0, timeoutMs)) };
+    const match = this.#shownMatch();
+    run.begin(this, { ...deadline, ...(match && { match }) });
+  }
+
+  #shownMatch(): StoredStep['match'] {
+    if (this.match.length === 0) return undefined;
+    const match = Object.fromEntries(this.match);
+    return sizeOf(match) <= SHOWN_MATCH_BYTES_MAX ? match : undefined;
+  }
+
+  /** A deploy may have changed the `match` of an open wait, and earlier releases stored none. */
+  #updateShownMatch(): void {
+    const { record, replay } = this;
+    if (record?.status !== 'pending' || replay.run.isFull) return;
+    const match = this.#shownMatch();
+    if (!isDeepStrictEqual(record.match, match)) replay.run.save(record, { match });
   }
 
   override listen(): void {
     const { waiting } = this.replay;
+    this.#updateShownMatch();
     this.raced.listen();
     waiting.listen(waiting.mailboxFor(this.name, this.match), this);
   }

@@ -217,6 +217,7 @@ export class Run {
     const reachesRun = status !== 'abandoned' && step.kind !== 'emit';
     Object.assign(step, { status, order, isNew: reachesRun || step.hasLost, endedAtMs: this.nowMs });
     Object.assign(step, { dueAtMs: undefined, unavailableSinceMs: undefined, task: undefined, keepsOrder: undefined });
+    if (step.match !== undefined) step.match = undefined;
     if (step.sent !== undefined) Object.assign(step, { sent: undefined, sentAs: undefined });
     addBytes(this.head, this.#sizeOfResult(fields?.result));
     this.save(step, fields);

@@ -31,6 +31,7 @@ const STEP = [
   'nth',
   'startedAtMs',
   ...ATTEMPTS,
+  'match',
   'result',
   'code',
   'cause',

@@ -708,6 +708,12 @@ for (const [kind, parcel] of Object.entries(PARCELS)) {
       assert.equal([(await parent()).status, ...effects.slice(2)], expected);
     });
 
+  t(`the log says so if a ${kind} is erased before its cancel arrives, and its undo cannot be decided`, async () => {
+    await cancelLate(() => topology.advance(20_000).then(() => topology.erase('p')));
+    assert.equal(effects, ['charge', 'parcel', 'undo charge']);
+    assert.match(log(), /the undo of child "send" does not run/);
+  });
+
   t(`a ${kind} with a key is cancelled when its parent is erased, and the key takes the next child`, async () => {
     await open(sendsParcel, undefined, ['parcel'], [order, parcel]);
     await after(topology.erase({ prefix: 'acme/' }), 20_000);
@@ -762,6 +768,30 @@ for (const [kind, parcel] of Object.entries(PARCELS)) {
     assert.equal([(await parent()).status, effects], ['failed', ['charge', 'undo charge']]);
   });
 }
+
+t('a retry continues the job of a parent that was renamed, and begins no other', async () => {
+  const resumed: unknown[] = [];
+  const upload = defineJob({
+    name: 'upload',
+    retry,
+    async run(_, job) {
+      resumed.push(job.resumed);
+      await job.checkpoint('half');
+      return act('upload');
+    },
+  });
+  await open(({ child }) => child('upload', upload), undefined, ['upload'], [order, upload]);
+  const { clock, znodes } = topology;
+  await topology.close();
+  const pipelines = [
+    { name: 'purchase', formerly: 'order', topic: 'order', handler: order },
+    { name: 'upload', topic: 'upload', handler: upload },
+  ];
+  topology = await testTopology({ propagator: 'log', pipelines, clock, znodes, seed: ++starts });
+  down.clear();
+  await after(orders().retry(KEY));
+  assert.equal([(await parent()).status, resumed], ['done', [undefined, 'half']]);
+});
 
 t('a key that is no string holds the parent', async () => {
   await open(({ child }) => child('ship', shipping, null, { key: unchecked(17) }));

@@ -337,6 +337,44 @@ t('changes$ has the last failure of a job that is retried during its onFailure',
   assert.match(changes.join(), /^(waiting|running) 1 down,done 1 undefined$/);
 });
 
+t('changes$ has the failure that ends a workflow once, also if an undo comes between', async () => {
+  const runs = await open(
+    defineWorkflow({
+      ...settings,
+      version: 1,
+      async run(_, { step }) {
+        await step('charge', () => {}, { undo: (_result, { signal }) => topology.clock.wait(WORK_MS, signal) });
+        await step('ship', () => Promise.reject(new NonRetryableError('no such street')));
+      },
+    }),
+  );
+  const changes: string[] = [];
+  runs.changes$.subscribe(({ phase, attempt, error }) => changes.push(`${phase} ${attempt} ${error}`));
+  await runs.start(1, k);
+  await topology.advance(200 * MINUTE);
+  assert.equal(changes, ['failed 1 step "ship" failed: no such street']);
+});
+
+t('an open wait shows the match of the deployed code, unless that is large', async () => {
+  let match: Record<string, unknown> = { invoice: 17 };
+  const runs = await open(
+    defineWorkflow({ ...settings, version: 1, run: (_, { waitFor }) => waitFor('paid', { match }) }),
+  );
+  const shownAfter = async (data: object) => {
+    await runs.send('k', 'paid', data);
+    await topology.advance(MINUTE);
+    const [wait] = (await runs.get('k'))?.steps ?? [];
+    return [wait?.status, wait?.match];
+  };
+  await runs.start(1, k);
+  assert.equal(await shownAfter({}), ['pending', { invoice: 17 }]);
+  match = { invoice: 'x'.repeat(2000) };
+  assert.equal(await shownAfter({}), ['pending', undefined]);
+  match = { invoice: 18 };
+  assert.equal(await shownAfter({}), ['pending', { invoice: 18 }]);
+  assert.equal(await shownAfter(match), ['done', undefined]);
+});
+
 t('with holds, a stream says when its run is held and resumes, also to a reader that was away', async () => {
   const runs = await open(flow);
   const changes: string[] = [];
