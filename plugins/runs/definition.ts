@@ -77,10 +77,17 @@ export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
   };
 }
 
+/** The member `startRules` of a view, with which the web page starts runs. */
+export interface StartRules extends Pick<RunPlugin, 'startOn' | 'runs'> {
+  /** Whether a start replaces an ended run. */
+  readonly restarts: boolean;
+}
+
 /** The settings that both kinds treat alike. */
 type Settings<Options> = Omit<RunSettings<TopicRef, Options, StandardSchema | undefined>, 'keepMs' | 'onFailure'> & {
   readonly run?: unknown;
   readonly onFailure?: unknown;
+  readonly restart?: boolean | undefined;
 };
 
 /** @returns what is wrong, or null */
@@ -117,8 +124,12 @@ export function runPluginOf<Options, Data, Result>(
 ): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
+  const runs = { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined };
+  const startRules: StartRules = { startOn, runs, restarts: Boolean(isJob ?? definition.restart) };
+  const view = own.view && { ...own.view, startRules };
   const handler = defineHandler<Options>({
     ...own,
+    ...(view && { view }),
     name,
     // Only the topic's name, because its schema applies to the start event alone.
     topic: typeof topic === 'object' ? topic.name : (topic ?? name),
@@ -134,7 +145,6 @@ export function runPluginOf<Options, Data, Result>(
     failures: true,
     ...(options === undefined ? {} : { options }),
   });
-  const runs = { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined };
   const plugin = { ...handler, startOn, runs };
   return warnOfUnknownOptions(plugin, definition, [...COMMON_OPTIONS, ...moreOptions]);
 }

@@ -8,6 +8,17 @@ export const UNDO_OF = 'the undo of ';
 const NAMES_MAX = 20;
 export const ERROR_CHARS_MAX = 300;
 
+/** How many undos a cancel would run, as far as the stored steps tell. A child's own undos are not counted. */
+export interface UndoCounts {
+  readonly certain: number;
+  /** Of those: how many each name in `undos` has. */
+  readonly byName: readonly number[];
+  /** Steps with an undo that have not finished. They are undone if they may have had their effect. */
+  readonly possible: number;
+  /** The older steps that a large run does not show. */
+  readonly unreadSteps: number;
+}
+
 /** The response to the query `position`. */
 export interface RunPosition {
   readonly phase: RunPhase;
@@ -15,6 +26,8 @@ export interface RunPosition {
   readonly steps: readonly string[];
   /** The names of the steps that a cancel would undo, in that order. */
   readonly undos: readonly string[];
+  /** Absent if there is nothing to undo. */
+  readonly undoCounts?: UndoCounts | undefined;
   /** The run's error, or else that of a step that waits for its next attempt. */
   readonly error?: string | undefined;
   /** The version that its hold advises for a retry. */
@@ -29,15 +42,33 @@ export function positionOf(run: WorkflowRun | undefined, retryVersion: number | 
   const steps = hasEnded(run) ? [] : run.steps;
   const open = steps.filter(isOpen).sort((a, b) => Number(b.isHeld === true) - Number(a.isHeld === true));
   const error = run.error ?? open.map((step) => (step.undo ?? step).error).find(Boolean);
-  const toUndo = steps.filter(({ hasUndo, status, undo }) => hasUndo && status === 'done' && undo?.status !== 'done');
   return {
     phase: run.phase,
     steps: firstNames(open.map(placeOf)),
-    undos: firstNames(toUndo.reverse().map(({ name }) => name)),
+    ...(hasEnded(run) ? { undos: [] } : undosOf(run)),
     error: error?.slice(0, ERROR_CHARS_MAX),
     retryVersion: run.phase === 'held' ? retryVersion : undefined,
     isChild: isOwned(run.event) || undefined,
   };
+}
+
+function undosOf({ steps, stepsLeftOut = 0 }: WorkflowRun): Pick<RunPosition, 'undos' | 'undoCounts'> {
+  const left = steps.filter(mayBeUndone).reverse();
+  if (left.length + stepsLeftOut === 0) return { undos: [] };
+  const names = left.filter(isSureToBeUndone).map(({ name }) => name);
+  const undos = firstNames(names);
+  const byName = undos.map((name) => names.filter((one) => one === name).length);
+  const possible = left.length - names.length;
+  return { undos, undoCounts: { certain: names.length, byName, possible, unreadSteps: stepsLeftOut } };
+}
+
+function mayBeUndone({ hasUndo, status, isUncertain, undo }: StepRecord): boolean {
+  if (undo !== undefined) return undo.status !== 'done';
+  return hasUndo === true && (status !== 'failed' || isUncertain === true);
+}
+
+function isSureToBeUndone({ status, result, undo }: StepRecord): boolean {
+  return status === 'done' || status === 'failed' || result !== undefined || undo !== undefined;
 }
 
 /**

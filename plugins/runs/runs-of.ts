@@ -37,6 +37,7 @@ import { commandAll, phaseOf, select } from './selections.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 
+type Definition = Pick<RunPlugin, 'startOn' | 'runs'>;
 type End = StreamEnd<(typeof ENDS)[number]>;
 
 /**
@@ -72,7 +73,7 @@ interface TopologyMethods {
 export class Runs<Data = unknown, Result = unknown> {
   readonly #runtime: RunsRuntime & TopologyMethods;
   readonly #queries: RunQueries;
-  readonly #definition: RunPlugin;
+  readonly #definition: Definition;
   readonly #pipeline: string;
   readonly #topic: string;
   /** The topic with the schema of `input`, so that `start` rejects invalid data in the caller's process. */
@@ -81,7 +82,7 @@ export class Runs<Data = unknown, Result = unknown> {
   readonly #storing = new Map<string, Promise<void>>();
 
   /** @internal Use `runsOf`. */
-  constructor(runtime: RunsRuntime, definition: RunPlugin, { pipeline, topic }: Record<'pipeline' | 'topic', string>) {
+  constructor(runtime: RunsRuntime, definition: Definition, { pipeline, topic }: Record<'pipeline' | 'topic', string>) {
     const input = definition.runs?.input;
     this.#runtime = runtime;
     this.#queries = new RunQueries(runtime, { pipeline, topic });

@@ -1,8 +1,9 @@
 /** For tests of the web page: suites that need a browser, a process with the page, and the check of accessibility. */
 
 import AxeSource from 'axe-core';
-import type { Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
 import { assert, type Suite, suite } from '../support/suite.ts';
 import { hasBrowser } from './looking.ts';
 
@@ -50,6 +51,25 @@ export async function confirm(page: Page, name: string): Promise<void> {
   await page.getByRole('button', { name, exact: true }).click();
   await page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
   await page.getByRole('dialog').waitFor({ state: 'detached' });
+}
+
+export const SIZES = { phone: { width: 390, height: 844 }, desktop: { width: 1360, height: 900 } };
+
+/** Checks at both widths that you need not scroll sideways, for the page or for these parts. With SCREENSHOTS=FOLDER, it saves both. */
+export async function lookAt(page: Page, name: string, ...parts: readonly Locator[]): Promise<void> {
+  for (const [size, viewport] of Object.entries(SIZES)) {
+    await page.setViewportSize(viewport);
+    for (const part of parts) {
+      const box = await part.boundingBox();
+      assert.ok(box !== null && box.x >= 0 && box.x + box.width <= viewport.width, `${part} is cut off on a ${size}`);
+    }
+    await eventually(async () => Number(await page.evaluate('document.body.scrollWidth')) <= viewport.width);
+    const folder = process.env.SCREENSHOTS;
+    if (folder === undefined) continue;
+    const clip = { x: 0, y: 0, width: viewport.width, height: 1400 };
+    const fullPage = (await page.getByRole('dialog').count()) === 0;
+    await page.screenshot({ path: `${folder}/${name}-${size}.png`, fullPage, clip });
+  }
 }
 
 /** Fails for serious obstacles to people who use a screen reader, a keyboard or high contrast. */

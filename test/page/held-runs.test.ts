@@ -38,10 +38,11 @@ t("a tenant's name leads to its run, with the input, results, attempts, stack, t
   await page.locator('summary', { hasText: 'Stack' }).click();
   await page.getByRole('region', { name: 'Stack' }).getByText('bookFlight').waitFor();
   const [first, last] = [
+    await page.locator('.span.good i').last().boundingBox(),
     await page.locator('.span.good i').first().boundingBox(),
-    await page.locator('.span.bad i').boundingBox(),
   ];
   assert.ok(first !== null && last !== null && first.x < last.x && last.width > 3);
+  assert.match(String(await page.locator('.entry.open.bad').textContent()), /^flightHeld/);
   assert.is(await page.locator('.dot.good').count(), 2);
   await assertAccessible(page);
   await page.getByRole('link', { name: 'pay-zeta/1' }).click();

@@ -6,12 +6,11 @@ import { propertiesOf } from '../../core/kit/properties.ts';
 import { defineJob, defineWorkflow, runsOf } from '../../plugins/workflow/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert } from '../support/suite.ts';
-import { assertAccessible, browserSuite, confirm, type Served, servePage } from './browser.ts';
+import { assertAccessible, browserSuite, confirm, lookAt, type Served, SIZES, servePage } from './browser.ts';
 import { Looking } from './looking.ts';
 
 const t = browserSuite('page/operator');
 const DAY_MS = 86_400_000;
-const SIZES = { phone: { width: 390, height: 844 }, desktop: { width: 1360, height: 900 } };
 /** How many orders take each course. The deploy breaks those that go `abroad`. */
 const COURSES = { plain: 20, abroad: 12, bulky: 3, large: 8, returnable: 4, declined: 3 };
 type Course = keyof typeof COURSES;
@@ -72,6 +71,7 @@ const orders = () => runsOf(served.runtime, order);
 const link = (name: string) => page.getByRole('link', { name, exact: true });
 const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
 const open = (view: string) => page.goto(`${served.address}#/${view}`);
+const look = (name: string, ...parts: readonly Locator[]) => lookAt(page, name, ...parts);
 const lists = (keys: readonly string[]) =>
   eventually(async () => `${(await page.locator('td .key-link').allTextContents()).sort()}` === `${keys}`);
 
@@ -80,23 +80,6 @@ async function untilCounts(wanted: Readonly<Record<string, number>>): Promise<vo
     const counts: Readonly<Record<string, number>> = await orders().counts({ by: 'phase' });
     return Object.entries(counts).every(([phase, count]) => count === (wanted[phase] ?? 0));
   });
-}
-
-/** Checks at both widths that you need not scroll sideways, for the page or for these parts. */
-async function look(name: string, ...parts: readonly Locator[]): Promise<void> {
-  for (const [size, viewport] of Object.entries(SIZES)) {
-    await page.setViewportSize(viewport);
-    for (const part of parts) {
-      const box = await part.boundingBox();
-      assert.ok(box !== null && box.x >= 0 && box.x + box.width <= viewport.width, `${part} is cut off on a ${size}`);
-    }
-    await eventually(async () => Number(await page.evaluate('document.body.scrollWidth')) <= viewport.width);
-    const folder = process.env.SCREENSHOTS;
-    if (folder === undefined) continue;
-    const clip = { x: 0, y: 0, width: viewport.width, height: 1400 };
-    const fullPage = (await page.getByRole('dialog').count()) === 0;
-    await page.screenshot({ path: `${folder}/${name}-${size}.png`, fullPage, clip });
-  }
 }
 
 t.before(async () => {

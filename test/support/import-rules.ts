@@ -113,7 +113,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   events('registry', ['shared']),
   events('store', []),
   // They ask a run's view, and know nothing of how it is stored.
-  ...['listed-runs', 'run-requests', 'run-search', 'run-wake'].map((name) => ({
+  ...['listed-runs', 'run-requests', 'run-search', 'run-start', 'run-wake'].map((name) => ({
     ...runtime('app'),
     from: `runtime/app/requests/${name}.ts`,
     areas: [...runtime('app').areas, 'plugins/runs/'],

@@ -13,6 +13,7 @@ import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
 import { RUN_REQUESTS } from './run-requests.ts';
 import { RUN_SEARCH_REQUESTS } from './run-search.ts';
+import { RUN_START_REQUESTS } from './run-start.ts';
 import { RUN_WAKE_REQUESTS } from './run-wake.ts';
 import { SESSION_REQUESTS } from './session-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
@@ -43,6 +44,7 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     KEY_REQUESTS,
     RUN_REQUESTS,
     RUN_SEARCH_REQUESTS,
+    RUN_START_REQUESTS,
     RUN_WAKE_REQUESTS,
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,

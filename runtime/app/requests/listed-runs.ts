@@ -11,7 +11,9 @@ import type { Runtime } from '../runtime.ts';
 export { isCancelledWithAll } from '../../../plugins/runs/run-row.ts';
 export type { RunPhase, RunRow };
 
-export interface ListedRun extends RunRow, Pick<RunPosition, 'steps' | 'undos' | 'retryVersion' | 'isChild'> {
+export interface ListedRun
+  extends RunRow,
+    Pick<RunPosition, 'steps' | 'undos' | 'undoCounts' | 'retryVersion' | 'isChild'> {
   /** Null if the key has only early events. */
   readonly phase: RunPhase | null;
 }
@@ -31,8 +33,16 @@ export async function listingsOf(host: Runtime, pipeline: string, stored: readon
 
 export async function listedRuns(host: Runtime, pipeline: string, stored: readonly KeyEntry[]): Promise<ListedRun[]> {
   return (await listingsOf(host, pipeline, stored)).map(({ row, position }) => {
-    const { phase = null, steps = [], undos = [], error = row.error, retryVersion, isChild } = position ?? {};
-    return { ...row, phase, steps, undos, error, retryVersion, isChild };
+    const {
+      phase = null,
+      steps = [],
+      undos = [],
+      undoCounts,
+      error = row.error,
+      retryVersion,
+      isChild,
+    } = position ?? {};
+    return { ...row, phase, steps, undos, undoCounts, error, retryVersion, isChild };
   });
 }
 

@@ -61,6 +61,8 @@ type Filter = ValuesOf<typeof FILTER>;
 
 export const RUN_SEARCH_REQUESTS = {
   'runs.pipelines': answered('read', {}, (_, { host }) => pipelinesWithRuns(host)),
+  /** All workflows and jobs, also those that have no run yet. */
+  'runs.startable': answered('read', {}, (_, { host }) => pipelinesForRuns(host)),
   /** Of one pipeline, or of all that have runs. */
   'runs.overview': answered(
     'read',
@@ -92,9 +94,10 @@ export const RUN_SEARCH_REQUESTS = {
       const chosen = (await matchingRuns(host, pipeline, entries, filter)).filter((run) =>
         to === 'retry' ? run.canRetry : isCancelledWithAll(run, filter.status ?? filter.phase),
       );
-      const runs = chosen.map(({ phase, undos, isJob, isChild, retryVersion }) => ({
+      const runs = chosen.map(({ phase, undos, undoCounts, isJob, isChild, retryVersion }) => ({
         phase,
         undos,
+        undoCounts,
         isJob,
         isChild,
         retryVersion,
@@ -215,13 +218,19 @@ function groupsOf(names: readonly string[]): Groups {
   return [...counts].sort((a, b) => b[1] - a[1]).slice(0, GROUPS_MAX);
 }
 
-async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
+function pipelinesForRuns(host: Runtime): readonly string[] {
   const names: string[] = [];
   for (const { name, stall } of host.pipelines.status().pipelines) {
     const isConfigured = host.pipelines.config.pipelines.some((one) => one.name === name);
     // A query would wait for a store that loads.
-    if (isConfigured && stall?.cause !== 'loading' && (await hasRuns(host, name))) names.push(name);
+    if (isConfigured && stall?.cause !== 'loading' && showsRuns(host, name)) names.push(name);
   }
+  return names;
+}
+
+async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
+  const names: string[] = [];
+  for (const name of pipelinesForRuns(host)) if (await hasRuns(host, name)) names.push(name);
   return names;
 }
 

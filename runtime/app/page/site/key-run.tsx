@@ -5,11 +5,11 @@ import { useState } from 'preact/hooks';
 import type { RunPhase } from '#runtime/app/requests/listed-runs.js';
 import { Icon, type IconName } from './icons.js';
 import { KeyLink } from './key-search.js';
+import { type FoldedSteps, useFolds } from './run-folds.js';
 import { PhaseBadge } from './run-phases.js';
 import { EndSleep, type RunAddress, SendEvent, StartNow } from './run-waits.js';
-import { Badge, countText, distanceText, durationText, Excerpt, Text, type Tone, When } from './widgets.js';
+import { Badge, countText, distanceText, durationText, Excerpt, Facts, Text, type Tone, When } from './widgets.js';
 
-const STEPS_SHOWN = 100;
 const EVENTS_SHOWN = 20;
 
 interface Progress {
@@ -26,6 +26,7 @@ export interface Step extends Progress {
   readonly name: string;
   readonly nth?: number;
   readonly startedAtMs: number;
+  readonly match?: object;
   readonly result?: unknown;
   readonly code?: unknown;
   readonly cause?: unknown;
@@ -42,6 +43,7 @@ interface RunState extends Progress {
   readonly steps: readonly Step[];
   readonly stepsLeftOut?: number;
   readonly version?: number;
+  readonly round?: number;
   readonly isJob?: true;
   readonly startedAtMs?: number;
   readonly event?: { readonly data?: unknown; readonly workflowowned?: string };
@@ -92,24 +94,23 @@ interface RunProps {
 }
 
 export function Run({ run, phase, address, children }: RunProps): JSX.Element {
-  const { workflow, status, undoing, steps, stepsLeftOut = 0, error, version, isJob, parent } = run;
+  const { workflow, status, undoing, steps, error, version, round, isJob, parent } = run;
   const [isOpen, setOpen] = useState(false);
-  const [count, setCount] = useState(STEPS_SHOWN);
-  const shown = steps.filter((step, at) => at >= steps.length - count || markOf(step)[0] === 'bad');
-  const span = spanOf(shown, run);
+  const folded = useFolds(steps, { hasEnded: status !== 'running' && status !== 'held' });
+  const shown = [...folded.open, ...folded.ended];
   const isOfStep = shown.some(({ stack, undo }) => [stack, undo?.stack].some((one) => one && run.stack?.endsWith(one)));
-  const total = steps.length + stepsLeftOut;
   const isUndoing = undoing !== undefined && status === 'running';
   return (
     <div class="run">
       <p class="what">
         {isJob ? 'Job' : 'Workflow'} <b>{workflow}</b>
         {version !== undefined && !isJob && <span class="quiet">version {version}</span>}
+        {round !== undefined && <Badge tone="quiet">Round {round.toLocaleString()}</Badge>}
         <PhaseBadge phase={phase} />
         {isUndoing && <span class="quiet">ending as {undoing}</span>}
         {run.startedAtMs !== undefined && (
           <small class="source">
-            started <When ms={run.startedAtMs} />
+            {round !== undefined && 'round '}started <When ms={run.startedAtMs} />
           </small>
         )}
       </p>
@@ -127,25 +128,7 @@ export function Run({ run, phase, address, children }: RunProps): JSX.Element {
       <Value label="Input" value={run.event?.data} />
       <Value label="Shows" value={run.shown} />
       <Value label="Result" value={run.result} />
-      {total > shown.length && (
-        <p class="quiet">
-          {shown.length} of {countText(total, 'step')}.{' '}
-          {shown.length < steps.length ? (
-            <button type="button" class="link" onClick={() => setCount(steps.length)}>
-              Show older steps
-            </button>
-          ) : (
-            'The others are in the entries below.'
-          )}
-        </p>
-      )}
-      <ol class="timeline" aria-label="Steps">
-        {shown.map((step) => (
-          <StepRow key={`${step.kind}/${step.name}/${step.nth}`} step={step} span={span} endMs={endOf(step, run)}>
-            <WaitAction step={step} run={run} phase={phase} address={address} />
-          </StepRow>
-        ))}
-      </ol>
+      <Steps {...{ run, phase, address, folded }} />
       <UnreadEvents run={run} />
       <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
         <summary>Labels, state and entries</summary>
@@ -155,10 +138,38 @@ export function Run({ run, phase, address, children }: RunProps): JSX.Element {
   );
 }
 
+function Steps({ folded, ...props }: Omit<RunProps, 'children'> & { folded: FoldedSteps }): JSX.Element {
+  const { open, ended, buttons } = folded;
+  const { stepsLeftOut = 0 } = props.run;
+  const span = {
+    fromMs: Math.min(...ended.map(({ startedAtMs }) => startedAtMs)),
+    toMs: Math.max(...ended.map(endOf)),
+  };
+  const keyOf = ({ kind, name, nth }: Step): string => `${kind}/${name}/${nth}`;
+  return (
+    <>
+      <ol class="timeline" aria-label="Steps">
+        {open.map((step) => (
+          <StepRow key={keyOf(step)} step={step} span={null}>
+            <WaitAction step={step} {...props} />
+          </StepRow>
+        ))}
+        {ended.map((step) => (
+          <StepRow key={keyOf(step)} step={step} span={span} />
+        ))}
+      </ol>
+      <div class="actions folds">
+        {buttons}
+        {stepsLeftOut > 0 && <small>The entries below have {countText(stepsLeftOut, 'older step')}.</small>}
+      </div>
+    </>
+  );
+}
+
 function WaitAction({ step, run, phase, address }: Omit<RunProps, 'children'> & { step: Step }): JSX.Element | null {
   const { kind, status, name, nth, dueAtMs = 0 } = step;
   if (status !== 'pending' || run.undoing !== undefined) return null;
-  if (kind === 'waitFor') return <SendEvent to={address} type={name} isHeld={phase === 'held'} />;
+  if (kind === 'waitFor') return <SendEvent to={address} type={name} match={step.match} isHeld={phase === 'held'} />;
   return kind === 'sleep' && phase !== 'held' ? <EndSleep to={address} {...{ name, nth, dueAtMs }} /> : null;
 }
 
@@ -193,15 +204,8 @@ export function markOf({ kind, status, error, result, undo, isHeld }: Step): rea
   return MARKS[status] ?? ['quiet', 'cross'];
 }
 
-function endOf({ status, startedAtMs, endedAtMs }: Step, run: RunState): number {
-  return endedAtMs ?? (status === 'pending' ? (run.endedAtMs ?? Math.max(startedAtMs, Date.now())) : startedAtMs);
-}
-
-/** A hold can last for days, which would leave nothing of the other bars. So it gets a fifth of the width. */
-function spanOf(steps: readonly Step[], run: RunState): Span {
-  const fromMs = Math.min(...steps.map((step) => step.startedAtMs));
-  const toMs = Math.max(...steps.map((step) => (step.isHeld ? step.startedAtMs + 1 : endOf(step, run))));
-  return { fromMs, toMs: steps.some(({ isHeld }) => isHeld) ? toMs + (toMs - fromMs) / 4 : toMs };
+function endOf({ startedAtMs, endedAtMs = startedAtMs }: Step): number {
+  return endedAtMs;
 }
 
 /** Its beginning, and all of it once you open it. */
@@ -220,18 +224,40 @@ function Value({ label, value }: { readonly label: string; readonly value: unkno
 
 interface StepProps {
   readonly step: Step;
-  readonly span: Span;
-  readonly endMs: number;
+  /** Null for an open step. It can last for months, so its bar would leave nothing of the others. */
+  readonly span: Span | null;
   /** What you can do with it. */
-  readonly children: ComponentChildren;
+  readonly children?: ComponentChildren;
 }
 
-function StepRow({ step, span, endMs, children }: StepProps): JSX.Element {
-  const { kind, name, nth, status, startedAtMs, attempts = 0, error, undo, child, result } = step;
+function Bar({ step, span }: { readonly step: Step; readonly span: Span }): JSX.Element {
+  const { startedAtMs } = step;
+  const tookMs = endOf(step) - startedAtMs;
   const share = (ms: number): string => `${(100 * ms) / Math.max(1, span.toMs - span.fromMs)}%`;
+  return (
+    <span class={`span ${markOf(step)[0]}`} title={durationText(tookMs)}>
+      <i style={{ left: share(startedAtMs - span.fromMs), width: share(tookMs) }} />
+    </span>
+  );
+}
+
+function WaitFacts({ step: { match, startedAtMs, dueAtMs } }: { readonly step: Step }): JSX.Element {
+  // A sleep may end later than a `Date` can say.
+  const hasDate = dueAtMs !== undefined && !Number.isNaN(new Date(dueAtMs).getTime());
+  const facts: [string, ComponentChildren][] = [
+    ['Since', <When key="since" ms={startedAtMs} />],
+    ['Until', hasDate ? <When key="until" ms={Math.max(startedAtMs, dueAtMs)} /> : 'No limit'],
+  ];
+  if (match !== undefined) facts.push(['Match', <code key="match">{JSON.stringify(match, null, 1)}</code>]);
+  return <Facts facts={facts} />;
+}
+
+function StepRow({ step, span, children }: StepProps): JSX.Element {
+  const { kind, name, nth, status, attempts = 0, error, undo, child, result } = step;
+  const isWaiting = span === null && (kind === 'waitFor' || kind === 'sleep');
   const [tone, icon] = markOf(step);
   return (
-    <li class="entry">
+    <li class={span === null ? `entry open ${tone}` : 'entry'}>
       <span class={`dot ${tone}`}>
         <Icon name={icon} />
       </span>
@@ -239,14 +265,12 @@ function StepRow({ step, span, endMs, children }: StepProps): JSX.Element {
         <p class="what">
           <b>{nth ? `${name} (${nth})` : name}</b>
           {undo !== undefined && <Badge tone={undo.status === 'done' ? 'quiet' : 'warn'}>{UNDOS[undo.status]}</Badge>}
-          <span class={`span ${tone}`} title={durationText(endMs - startedAtMs)}>
-            <i
-              style={{ left: share(startedAtMs - span.fromMs), width: share(Math.min(endMs, span.toMs) - startedAtMs) }}
-            />
-          </span>
-          <small>
-            <When ms={startedAtMs} />
-          </small>
+          {span !== null && <Bar step={step} span={span} />}
+          {!isWaiting && (
+            <small class="began">
+              <When ms={step.startedAtMs} />
+            </small>
+          )}
         </p>
         <div class="actions">
           <small>
@@ -255,6 +279,7 @@ function StepRow({ step, span, endMs, children }: StepProps): JSX.Element {
           </small>
           {children}
         </div>
+        {isWaiting && <WaitFacts step={step} />}
         {child !== undefined && (
           <p>
             {kind === 'child' ? 'Child' : 'Calls'} <KeyLink name={child.key} />

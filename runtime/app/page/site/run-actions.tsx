@@ -16,7 +16,7 @@ const ACTIONS = {
 type ActionName = keyof typeof ACTIONS;
 
 /** What a dialog needs to know of a run. */
-type Affected = Pick<ListedRun, 'phase' | 'undos' | 'isJob' | 'isChild' | 'retryVersion'>;
+type Affected = Pick<ListedRun, 'phase' | 'undos' | 'undoCounts' | 'isJob' | 'isChild' | 'retryVersion'>;
 
 const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts once you resume the pipeline.';
 
@@ -124,7 +124,7 @@ function CancelEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Ele
         No further step starts, and you cannot retry a cancelled run. A step that is running may still finish. Children
         are cancelled too, and undo their own steps.
       </p>
-      <Undos runs={runs} title="These finished steps are undone:" />
+      <Undos runs={runs} fate="will run" detail="for these steps:" />
     </>
   );
 }
@@ -133,27 +133,63 @@ function SkipUndoEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.E
   return (
     <>
       <p>No further step or undo starts, also not in children. You cannot retry a cancelled run, or undo it later.</p>
-      <Undos runs={runs} title="These finished steps stay as they are, so you have to clean up after them:" />
+      <Undos runs={runs} fate="will be skipped" detail="so you have to clean up after these steps:" />
     </>
   );
 }
 
-function Undos({ runs, title }: { readonly runs: readonly Affected[]; readonly title: string }): JSX.Element {
-  const undos = tally(runs.flatMap((run) => run.undos));
-  if (undos.length === 0) return <p>So far, no finished step has an undo.</p>;
+/** A worker of an older release sends only the names. */
+function undoCountsOf({ undos, undoCounts }: Affected): NonNullable<Affected['undoCounts']> {
+  return undoCounts ?? { certain: undos.length, byName: undos.map(() => 1), possible: 0, unreadSteps: 0 };
+}
+
+function Undos({ runs, fate, detail }: { runs: readonly Affected[]; fate: string; detail: string }): JSX.Element {
+  const total = (name: 'certain' | 'possible' | 'unreadSteps'): number =>
+    runs.reduce((sum, run) => sum + undoCountsOf(run)[name], 0);
+  const certain = total('certain');
+  const possible = total('possible');
+  const unread = total('unreadSteps');
+  const isExact = possible + unread === 0 && runs.every(({ undos, undoCounts }) => undoCounts || undos.length === 0);
+  if (certain + possible + unread === 0) return <p>So far, no finished step has an undo.</p>;
   return (
-    <>
-      <p>{title}</p>
-      <ul aria-label="Steps with an undo">
-        {undos.slice(0, NAMES_MAX).map(([name, count]) => (
-          <li key={name}>
-            <b>{name}</b>
-            {runs.length > 1 && ` in ${countText(count, 'run')}`}
-          </li>
-        ))}
-        {undos.length > NAMES_MAX && <li>and more</li>}
-      </ul>
-    </>
+    <div class="notice warn undos">
+      {certain > 0 && (
+        <>
+          <p>
+            <b>
+              {!isExact && 'At least '}
+              {countText(certain, 'undo')} {fate},
+            </b>{' '}
+            {detail}
+          </p>
+          <UndoList runs={runs} total={certain} />
+        </>
+      )}
+      {possible > 0 && <p>{countText(possible, 'unfinished step')} may need an undo.</p>}
+      {unread > 0 && (
+        <p>{countText(unread, 'older step')} may need an undo: the page reads only the end of a large run.</p>
+      )}
+    </div>
+  );
+}
+
+function UndoList({ runs, total }: { readonly runs: readonly Affected[]; readonly total: number }): JSX.Element {
+  const timesIn = (run: Affected, name: string) => undoCountsOf(run).byName[run.undos.indexOf(name)] ?? 0;
+  const rows = tally(runs.flatMap(({ undos }) => undos))
+    .slice(0, NAMES_MAX)
+    .map(([name, inRuns]) => ({ name, inRuns, times: runs.reduce((sum, run) => sum + timesIn(run, name), 0) }));
+  const more = rows.reduce((left, { times }) => left - times, total);
+  return (
+    <ul aria-label="Steps with an undo">
+      {rows.map(({ name, inRuns, times }) => (
+        <li key={name}>
+          <b>{name}</b>
+          {times > inRuns && ` ${countText(times, 'time')}`}
+          {runs.length > 1 && ` in ${countText(inRuns, 'run')}`}
+        </li>
+      ))}
+      {more > 0 && <li>and {more.toLocaleString()} more</li>}
+    </ul>
   );
 }
 

@@ -12,8 +12,16 @@ export interface RunAddress {
   readonly key: string;
 }
 
-export function SendEvent({ to, type, isHeld }: { to: RunAddress; type: string; isHeld: boolean }): JSX.Element {
-  const [data, setData] = useState('');
+interface SendProps {
+  readonly to: RunAddress;
+  readonly type: string;
+  readonly match: object | undefined;
+  readonly isHeld: boolean;
+}
+
+export function SendEvent({ to, type, match, isHeld }: SendProps): JSX.Element {
+  const [typed, setData] = useState<string | null>(null);
+  const data = typed ?? (match === undefined ? '' : JSON.stringify(match, null, 2));
   const send = async (): Promise<void> => {
     const event = { type, partitionkey: to.key, data: data.trim() === '' ? undefined : parseData(data) };
     await ask('events.produce', { topic: to.topic, events: [event] });

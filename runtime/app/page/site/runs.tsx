@@ -12,6 +12,7 @@ import { useAnswer, useSettled } from './requests.js';
 import { go, linkTo, type ViewProps } from './route.js';
 import { ChangeMany, RunActions } from './run-actions.js';
 import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
+import { StartRun } from './run-start.js';
 import { countText, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
 
 const PAGE = 50;
@@ -27,8 +28,11 @@ type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error', string>>
 };
 
 export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
-  const { answer: names, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
-  if (names === null) return problem === null ? <Loading /> : <Problem text={problem} />;
+  const { answer: withRuns, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
+  // A worker of an older release refuses this request, and cannot start runs either.
+  const startable = useAnswer<readonly string[]>('runs.startable', {}, REPEAT).answer ?? [];
+  if (withRuns === null) return problem === null ? <Loading /> : <Problem text={problem} />;
+  const names = [...withRuns, ...startable];
   // `status` is in bookmarks.
   const {
     pipeline = names[0],
@@ -45,14 +49,16 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
     .filter(({ tab }) => tab !== 'problems');
   return (
     <>
-      <Heading title="Runs" />
+      <Heading title="Runs">
+        {pipeline !== undefined && startable.includes(pipeline) && <StartRun pipeline={pipeline} />}
+      </Heading>
       {holdUps.length > 0 && (
         <div class="card summary">
           <Findings findings={holdUps} />
         </div>
       )}
       {pipeline === undefined ? (
-        <p class="card empty">No runs yet. They appear here once a workflow or a job has started.</p>
+        <p class="card empty">No runs yet. They appear here once your app has a workflow or a job.</p>
       ) : (
         <Runs
           key={pipeline}
