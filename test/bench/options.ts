@@ -56,7 +56,8 @@ export const HELP = `npm run bench -- <name> [options]
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).
-              The first run takes several minutes longer, because it fills Restate with keys
+              The first run takes several minutes longer, because it fills Restate with keys. After a change to the caches, use
+              --sides ours --baseline DIR --only '10,000 keys|scattered|three steps' --keys 1000000 --repeats 1 --seconds 8
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
               Redis Streams beside them, if Debian's redis-server is installed
   kafka-commits  requests per second of an app whose state and emitted events are on Apache Kafka
@@ -80,7 +81,7 @@ export const HELP = `npm run bench -- <name> [options]
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
   --baseline DIR       start, keys, commits, kafka-commits, jobs, job-cost: another built checkout, as one more side. handlers: instead of BullMQ, at full load
-  --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows
+  --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well
   --dir DIR            where data directories go (/var/tmp); must be a disk

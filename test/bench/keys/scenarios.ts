@@ -24,6 +24,8 @@ export interface Scenario {
 
 const FORWARDED_AT_ONCE = 500;
 const BACKLOG_MAX = 4000;
+/** A prime, so that steps of this size reach every key. */
+const STRIDE = 15_485_863;
 const LENGTHS = [10, 100, 1000];
 const FIRST: Command = { key: 'first', add: 1 };
 const MANY_RUNS = { prefix: '', callers: 64, keys: Number.POSITIVE_INFINITY, warmup: 0 };
@@ -48,6 +50,15 @@ export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
       },
       run: (side, options, wanted) =>
         onEmptyDirectory(side, options, (...started) => requests(...started, options, wanted)),
+    },
+    {
+      rows: {
+        scattered: `64 callers, ${count(keys)} scattered keys, per second`,
+        scatteredCpu: `64 callers, ${count(keys)} scattered keys, CPU ms per request`,
+      },
+      runsOnce: true,
+      run: async (side, options) =>
+        side.keptIn ? [] : await onEmptyDirectory(side, options, (server) => scatteredRequests(server, options)),
     },
     {
       rows: { idle: 'idle, % of a core' },
@@ -134,6 +145,16 @@ async function requests(
     figures[`${prefix}Cpu`] = sample.cpuMs;
   }
   return figures;
+}
+
+/** Each request goes to a stored key far from the last one, so caches help little. It measures long enough to include several saves. */
+async function scatteredRequests(server: KeysServer, { keys, warmup, seconds }: BenchOptions): Promise<Figures> {
+  await forward(server, keys, (at) => ({ key: `k${at}`, padding: 100 }));
+  const load = { prefix: '', callers: 64, keys, warmup, seconds: 2 * seconds };
+  const sample = await runCallers(load, server.pids, (command) =>
+    server.call({ ...command, key: `k${(Number(command.key) * STRIDE) % keys}` }),
+  );
+  return { scattered: sample.perSecond, scatteredCpu: sample.cpuMs };
 }
 
 async function idle({ pids }: KeysServer, { warmup, seconds }: BenchOptions): Promise<Figures> {
