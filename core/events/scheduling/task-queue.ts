@@ -4,6 +4,7 @@
  * Ready tasks stay in the store, and task-line.ts searches them. Where tenants take turns, fair/fair-tasks.ts has a line for each lane.
  */
 
+import { TransientMap } from '../../kit/transient-map.ts';
 import type { Failure } from '../results/failure.ts';
 import type { ReadyEntry } from '../tasks/task-index.ts';
 import { tenantOf } from '../tenants/lane.ts';
@@ -43,7 +44,7 @@ export class TaskQueue {
   fair: FairTasks | null;
   #options: TaskQueueOptions;
   readonly #limiter: AttemptLimiter;
-  readonly #busy = new Map<string, BusyKey>();
+  readonly #busy = new TransientMap<string, BusyKey>();
   #lines = new LimiterLines();
   #calls = 0;
 
@@ -71,7 +72,7 @@ export class TaskQueue {
     else if (this.fair !== null) this.fair.setLimits(perTenant, elapsedMs);
     else {
       this.fair = new FairTasks(perTenant, this.#options);
-      for (const [key, { calls }] of this.#busy) this.fair.running.add(tenantOf(key), calls);
+      for (const [key, { calls }] of this.#busy.entries()) this.fair.running.add(tenantOf(key), calls);
     }
   }
 

@@ -14,6 +14,7 @@
  */
 
 import { Fifo } from '../../kit/fifo.ts';
+import { TransientMap } from '../../kit/transient-map.ts';
 import type { Delivery } from '../contracts.ts';
 import { firingMsOf, isFiring } from '../state/key-record.ts';
 import { taskOfEvent } from '../tasks/task-record.ts';
@@ -103,7 +104,7 @@ export class Timers {
   readonly #due: DueQueue<PendingEvent>;
   readonly #byKey = new Map<string, PendingTimer>();
   /** Unfinished outcomes by their tasks. Those that have not joined their queues also by key, the earliest first. */
-  readonly #outcomes = new Map<string, PendingTimer>();
+  readonly #outcomes = new TransientMap<string, PendingTimer>();
   readonly #outcomesByKey = new Map<string, Set<PendingTimer>>();
   readonly #partitions = new Map<number, PartitionTimers>();
   /** Partitions with overdue timers that wait for a mark, or for the events before it. */
@@ -222,7 +223,7 @@ export class Timers {
 
   /** Drops those that match, except the ones in the queues of their keys, which the scheduler drops. */
   dropOutcomes(matches: (outcome: PendingTimer) => boolean): void {
-    for (const [name, outcome] of this.#outcomes) {
+    for (const [name, outcome] of this.#outcomes.entries()) {
       if (!matches(outcome)) continue;
       this.#outcomes.delete(name);
       if (outcome.status === 'armed' || outcome.status === 'overdue') this.#remove(outcome);

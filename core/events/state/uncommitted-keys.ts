@@ -4,6 +4,8 @@
  * A key has one record, whichever partition its events come from.
  */
 
+import { TransientMap } from '../../kit/transient-map.ts';
+
 interface Staged {
   text: string | null;
   /** Results that are staged and not committed. Their records cannot tell them apart: a state may return to an earlier value. */
@@ -12,7 +14,7 @@ interface Staged {
 
 export class UncommittedKeys {
   readonly committed: (key: string) => string | null;
-  readonly #staged = new Map<string, Staged>();
+  readonly #staged = new TransientMap<string, Staged>();
 
   constructor(committed: (key: string) => string | null) {
     this.committed = committed;

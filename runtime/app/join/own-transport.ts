@@ -11,6 +11,7 @@ import { withRecordJson } from '../../../core/events/envelope/record-json.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { JSON_LEVELS_MAX } from '../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import { TransientSet } from '../../../core/kit/transient-map.ts';
 import { readParams } from '../../ensemble/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
@@ -39,7 +40,7 @@ export class OwnTransport implements Transport {
   readonly #http: HttpTransport;
   readonly #closed = sharedAbort();
   /** For each open call, the function that rejects it. A signal for each would cost more than the call. */
-  readonly #open = new Set<(error: unknown) => void>();
+  readonly #open = new TransientSet<(error: unknown) => void>();
   #turn: Promise<void> | null = null;
 
   constructor(runtime: Runtime, http: HttpTransport) {

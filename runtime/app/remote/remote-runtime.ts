@@ -24,6 +24,7 @@ import {
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
 import { merged } from '../../../core/kit/merged.ts';
+import { TransientSet } from '../../../core/kit/transient-map.ts';
 import type { ObservableClient } from '../../client/observable-client.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { systemClock } from '../../events/shared/seams.ts';
@@ -136,7 +137,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   #subscribed: Promise<void> | null = null;
   readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events));
   /** The publishes that have left their queue, and have no response yet. */
-  readonly #publishing = new Set<Promise<Stored>>();
+  readonly #publishing = new TransientSet<Promise<Stored>>();
   readonly #members = new Set<RemoteMember>();
   readonly #ids = new RequestIds(randomUUID);
 

@@ -8,6 +8,7 @@
  */
 
 import { Fifo } from '../../../kit/fifo.ts';
+import { TransientSet } from '../../../kit/transient-map.ts';
 import type { Delivery } from '../../contracts.ts';
 import type { Instant } from '../../envelope/event-times.ts';
 import { laneEntryOf, placeAt, stampAt } from '../../state/backlog-lanes.ts';
@@ -88,8 +89,8 @@ export class FairQueues {
   /** Ready queues that begin with work that overtakes. They wait for no tenant. */
   readonly #overtaking = new Set<KeyQueue>();
   /** Queues with waiting events that could leave memory: since the last `shelve`, and since before it. */
-  #waiting = new Set<KeyQueue>();
-  #longWaiting = new Set<KeyQueue>();
+  #waiting = new TransientSet<KeyQueue>();
+  #longWaiting = new TransientSet<KeyQueue>();
   #shelveAtMs = 0;
   readonly #outages = new TenantCounts();
   #next: KeyQueue | null = null;
@@ -344,8 +345,8 @@ export class FairQueues {
     const queues = [...this.#longWaiting, ...(isUrgent ? this.#waiting : [])];
     // Without the settings, it only works off what an earlier handler has read ahead.
     const readsAhead = this.#fairness.priorities || !this.#isByAge;
-    this.#longWaiting = isUrgent ? new Set() : this.#waiting;
-    this.#waiting = new Set();
+    this.#longWaiting = isUrgent ? new TransientSet() : this.#waiting;
+    this.#waiting = new TransientSet();
     this.#shelveAtMs = elapsedMs + LONG_WAIT_MS;
     for (const queue of queues) {
       const { first, cursor, last, lastStored } = queue;

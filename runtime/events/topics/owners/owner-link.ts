@@ -328,7 +328,7 @@ export class OwnerLink {
   }
 
   #onDown(): void {
-    const pending = this.#pending.values();
+    const pending = [...this.#pending.values()];
     this.#pending.clear();
     for (const { reject } of pending) reject(new OwnerGoneError(this.replica));
     this.#onGone?.();

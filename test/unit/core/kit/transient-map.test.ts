@@ -1,4 +1,4 @@
-import { TransientMap } from '../../../../core/kit/transient-map.ts';
+import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
 import { Prng } from '../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -10,7 +10,7 @@ t('holds what a Map holds, in the same order, whatever is set and deleted', () =
     const prng = new Prng(seed);
     const map = new TransientMap<number, object>();
     const model = new Map<number, object>();
-    for (let step = 0; step < 300; step++) {
+    for (let step = 0; step < 1000; step++) {
       const key = prng.below(8);
       assert.is(map.get(key), model.get(key), `seed ${seed}`);
       if (prng.below(50) === 0) for (const each of [map, model]) each.clear();
@@ -20,9 +20,24 @@ t('holds what a Map holds, in the same order, whatever is set and deleted', () =
         map.set(key, value);
         model.set(key, value);
       }
-      assert.equal(map.values(), [...model.values()], `seed ${seed}`);
+      assert.equal([...map.values()], [...model.values()], `seed ${seed}`);
     }
   }
+});
+
+t('a loop sees what is added and deleted meanwhile, however much that is', () => {
+  const visit = (set: Set<number> | TransientSet<number>): number[] => {
+    const seen: number[] = [];
+    set.add(0);
+    for (const item of set) {
+      seen.push(item);
+      set.delete(item);
+      if (item < 500) for (const next of [item + 1, item + 2]) set.add(next);
+      set.delete(item + 1);
+    }
+    return seen;
+  };
+  assert.equal(visit(new TransientSet()), visit(new Set()));
 });
 
 t.run();

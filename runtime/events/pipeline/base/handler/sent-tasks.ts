@@ -6,6 +6,7 @@ import { type AttemptEnd, attemptFailure, isSuspect } from '../../../../../core/
 import type { StoredTask } from '../../../../../core/events/tasks/task-record.ts';
 import type { AttemptInfo } from '../../../../../core/hooks/attempts.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
+import { TransientMap } from '../../../../../core/kit/transient-map.ts';
 import type { CallNotes } from './call-watch.ts';
 import { isAfter, type SharedTable } from './shared-table.ts';
 import type { StartTask, TaskCommand, TaskMessage } from './task-calls.ts';
@@ -71,7 +72,7 @@ export class SentTasks {
   onStart: (callId: number, task: StoredTask) => AttemptInfo | null = () => null;
   /** Whether no later result has changed the key's record, committed or not. */
   isLatest: (key: string, record: string | null) => boolean = () => false;
-  readonly #calls = new Map<number, SentCall>();
+  readonly #calls = new TransientMap<number, SentCall>();
   readonly #recalled = new Set<SentCall>();
   readonly #threads = new WeakMap<SharesTable, ThreadCalls>();
   readonly #unsent = new Map<TaskThread, TaskCommand[]>();
@@ -236,7 +237,7 @@ export class SentTasks {
 
   /** @returns whether one of its tasks may have been the cause */
   onThreadEnd(thread: TaskThread | null, message: string, other: OtherCause): boolean {
-    const calls = [...this.#calls].filter(([, call]) => call.place?.thread === thread);
+    const calls = [...this.#calls.entries()].filter(([, call]) => call.place?.thread === thread);
     for (const [callId, call] of calls) {
       const isOnly = calls.length === 1 && (other === 'none' || (other === 'events' && call.isSuspect));
       const isCause = isOnly || other === 'load';

@@ -156,7 +156,7 @@ export class Slots {
   async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#turn !== null) clearImmediate(this.#turn);
-    for (const attempt of this.#waiting.values()) attempt.abandon(new Error('the pipeline was closed'));
+    for (const attempt of [...this.#waiting.values()]) attempt.abandon(new Error('the pipeline was closed'));
     this.#waiting.clear();
     this.#tasks.close();
     this.main.close();

@@ -90,7 +90,7 @@ export class TaskCalls {
   readonly #caller: Caller<TaskCall, unknown>;
   readonly #attempts = new TransientMap<number, TaskAttempt>();
   /** The tickets of the calls that wait in the burst, by call. */
-  readonly #queued = new Map<number, number>();
+  readonly #queued = new TransientMap<number, number>();
   readonly #activity: TaskActivity;
 
   constructor(options: TaskCallsOptions, main: MainCaller) {
@@ -118,7 +118,7 @@ export class TaskCalls {
   close(): void {
     this.#queued.clear();
     this.#activity.close();
-    for (const attempt of this.#attempts.values())
+    for (const attempt of [...this.#attempts.values()])
       attempt.abandon(new DOMException('the pipeline was closed', 'AbortError'));
     this.#attempts.clear();
   }

@@ -11,6 +11,7 @@ import { SlowStart } from '../../../../../core/events/scheduling/slow-start.ts';
 import { parseState } from '../../../../../core/events/state/key-record.ts';
 import type { EndedTask, StoredTask } from '../../../../../core/events/tasks/task-record.ts';
 import type { WorkAccount } from '../../../../../core/kit/memory-budget.ts';
+import { TransientMap } from '../../../../../core/kit/transient-map.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import { type MemoryWatch, mebibytes } from './memory-watch.ts';
 
@@ -55,9 +56,9 @@ export class StartGate {
   readonly #keys: Reservations<string>;
   /** By ref. */
   readonly #results: Reservations<string>;
-  readonly #tasksByKey = new Map<string, number>();
+  readonly #tasksByKey = new TransientMap<string, number>();
   /** By key: what the view has said of its latest record, and that record's length. */
-  readonly #estimates = new Map<string | null, { readonly chars: number; readonly bytes: number }>();
+  readonly #estimates = new TransientMap<string | null, { readonly chars: number; readonly bytes: number }>();
   /** Of the call that was admitted last. */
   #bytes = 0;
   #keyBytes = 0;

@@ -20,6 +20,7 @@ import { SlotWait } from '../../../../../core/events/scheduling/slot-wait.ts';
 import { dueMsOf } from '../../../../../core/events/state/key-record.ts';
 import { type ReadyEntry, rankOf } from '../../../../../core/events/tasks/task-index.ts';
 import type { StoredTask, TaskChange } from '../../../../../core/events/tasks/task-record.ts';
+import { TransientMap, TransientSet } from '../../../../../core/kit/transient-map.ts';
 import { type Seams, systemTimer } from '../../../shared/seams.ts';
 import { addressOf, type Commit, type CommitPart, type HeldCommits, recordOf } from '../../event-path/commit/commit.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
@@ -58,14 +59,14 @@ interface EagerStartsOptions {
 export class EagerStarts implements CommitPart {
   readonly #options: EagerStartsOptions;
   /** By key, the oldest first. */
-  readonly #waiting = new Map<string, HeldStart>();
-  readonly #begun = new Map<string, HeldStart>();
+  readonly #waiting = new TransientMap<string, HeldStart>();
+  readonly #begun = new TransientMap<string, HeldStart>();
   /**
    * Results that are being committed. The tasks of `#storedBegun` have begun. Those of `#storedWaiting` have not, and a search of the
    * store does not find them yet.
    */
-  readonly #storedBegun = new Map<Commit, StoredTask>();
-  readonly #storedWaiting = new Set<Commit>();
+  readonly #storedBegun = new TransientMap<Commit, StoredTask>();
+  readonly #storedWaiting = new TransientSet<Commit>();
   readonly #slotWait = new SlotWait();
   /** No hold in `#begun` ends before this elapsed time. */
   #firstEndMs = Infinity;
@@ -143,7 +144,7 @@ export class EagerStarts implements CommitPart {
    * @param stored  the first stored task that may start
    */
   next(stored: ReadyEntry | null): StoredTask | null {
-    const task = this.#firstWaiting?.task ?? null;
+    const task = this.#waiting.first?.task ?? null;
     if (stored === null || task === null) return task;
     return this.#options.intake.settings.fairness?.perTenant || stored.at < rankOf(task) ? null : task;
   }
@@ -215,7 +216,7 @@ export class EagerStarts implements CommitPart {
 
   #mayWait(elapsedMs: number): boolean {
     const { intake } = this.#options;
-    const first = this.#firstWaiting;
+    const first = this.#waiting.first;
     if (first === undefined || !this.#slotWait.allows(first.sinceMs, elapsedMs)) return false;
     if (needsSorting(first.task, intake) || this.#holdsUpTimer(first.task)) return false;
     let stored = 0;
@@ -309,10 +310,6 @@ export class EagerStarts implements CommitPart {
     if (task === undefined) return;
     for (const event of commit.events) event.isUncertain = true;
     this.onUndoneTask(task);
-  }
-
-  get #firstWaiting(): HeldStart | undefined {
-    return this.#waiting.size === 0 ? undefined : this.#waiting.values().next().value;
   }
 }
 

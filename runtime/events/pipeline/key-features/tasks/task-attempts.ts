@@ -37,6 +37,7 @@ import {
   taskEvent,
 } from '../../../../../core/events/tasks/task-record.ts';
 import type { HookTable } from '../../../../../core/hooks/plugin-hooks.ts';
+import { TransientMap, TransientSet } from '../../../../../core/kit/transient-map.ts';
 import { CauseLog } from '../../../shared/pipeline-log.ts';
 import { RetryLog } from '../../../shared/retry-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
@@ -116,10 +117,10 @@ export class TaskAttempts {
   readonly #causes: CauseLog;
   readonly #retries: RetryLog;
   readonly #reports: TaskReports;
-  readonly #byCall = new Map<number, Attempt>();
-  readonly #byRef = new Map<string, Attempt>();
+  readonly #byCall = new TransientMap<number, Attempt>();
+  readonly #byRef = new TransientMap<string, Attempt>();
   /** They have a slot, and wait for their thread. */
-  readonly #unsent = new Set<Attempt>();
+  readonly #unsent = new TransientSet<Attempt>();
   /** By ref: how many of its updates are not committed. */
   readonly #updates = new Map<string, number>();
   readonly #updating = new Set<{ readonly task: StoredTask }>();

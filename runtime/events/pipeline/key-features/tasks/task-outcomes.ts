@@ -18,7 +18,7 @@ import {
 import type { Clock } from '../../../../../core/hooks/steps.ts';
 import type { WorkAccount } from '../../../../../core/kit/memory-budget.ts';
 import { merged } from '../../../../../core/kit/merged.ts';
-import { TransientMap } from '../../../../../core/kit/transient-map.ts';
+import { TransientMap, TransientSet } from '../../../../../core/kit/transient-map.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { instantOf } from '../../../shared/seams.ts';
 import { type Commit, type CommitPart, lettersOf } from '../../event-path/commit/commit.ts';
@@ -65,8 +65,8 @@ export class TaskOutcomes implements CommitPart {
   nextMs = Infinity;
   readonly #options: TaskOutcomesOptions;
   /** Uncommitted outcomes, by ref. `#unsent` has those that the committer does not have yet. */
-  readonly #held = new Map<string, Held>();
-  readonly #unsent = new Set<Held>();
+  readonly #held = new TransientMap<string, Held>();
+  readonly #unsent = new TransientSet<Held>();
   /** By ref: the commit that will remove the task. A dead letter may be redriven twice. */
   readonly #taking = new TransientMap<string, Commit>();
   readonly #memory: WorkAccount;
