@@ -3,6 +3,8 @@
  *
  * Work goes first, and caches get what it leaves. Sizes are estimates, and the host uses the same heap. So the budget also gets the
  * measured use, and caches shrink when that is high, even if the host is the cause.
+ *
+ * Caches also shrink at rest: a sweep drops the items that nobody has used for their `keepMs`. Once few such items are left, the sweeps end.
  */
 
 /** Of the thread's limit. */
@@ -11,11 +13,22 @@ const SHARE = { all: 0.4, work: 0.25, caches: 0.25, cachesMin: 1 / 256 } as cons
 const CACHES_BYTES_MAX = 256 << 20;
 /** V8 collects at the latest halfway between what is alive and its limit, so garbage alone does not fill this much. */
 export const HIGH_USE = 0.7;
+export const SWEEP_MS = 1000;
+/**
+ * How long to keep an unused item that is cheap to read again. V8 shrinks its heap about eight seconds after a burst, and an idle process
+ * may never collect what we drop later.
+ */
+export const SHORT_KEEP_MS = 2000;
+/** This much stays at rest, so that a quiet app has warm caches, and needs no sweeps. */
+const RESTING_BYTES = 1 << 20;
 
 /** Counts what you cache towards the memory budget of your thread. */
 export interface CacheAccount {
-  /** Call it at each use of an item. Once memory is needed, the items that were unused longest get a call of `evict`, and must go. */
-  hold(key: string, bytes: number, evict: () => void): void;
+  /**
+   * Call it at each use of an item. Once memory is needed, the items that were unused longest get a call of `evict`, and must go.
+   * @param keepMs  an item that has been unused for this long may go even if there is room. Default: it stays
+   */
+  hold(key: string, bytes: number, evict: () => void, keepMs?: number): void;
   /** Stops counting an item, without a call of `evict`. */
   release(key: string): void;
 }
@@ -32,6 +45,8 @@ export interface WorkAccount {
 interface CachedItem {
   readonly bytes: number;
   readonly evict: () => void;
+  /** Each sweep counts it down. Infinity: the item stays until memory is needed. */
+  keepMs: number;
 }
 
 export class MemoryBudget {
@@ -44,9 +59,17 @@ export class MemoryBudget {
   readonly #measure: () => number;
   /** In the order of their last use. */
   readonly #cached = new Set<CachedItem>();
+  readonly #schedule: (sweep: () => void) => void;
+  /** The part of `cachedBytes` that sweeps may drop. */
+  #expiringBytes = 0;
+  #isSweepScheduled = false;
 
-  /** @param measure  returns the share of the limit that is in use, garbage included */
-  constructor(limitBytes: number, measure: () => number) {
+  /**
+   * @param measure  returns the share of the limit that is in use, garbage included
+   * @param schedule  calls back once, after `SWEEP_MS`
+   */
+  constructor(limitBytes: number, measure: () => number, schedule: (sweep: () => void) => void = () => {}) {
+    this.#schedule = schedule;
     this.limitBytes = limitBytes;
     this.#measure = measure;
   }
@@ -87,21 +110,25 @@ export class MemoryBudget {
       items.delete(key);
       this.#cached.delete(item);
       this.cachedBytes -= item.bytes;
+      if (item.keepMs < Infinity) this.#expiringBytes -= item.bytes;
     };
-    const hold = (key: string, bytes: number, onEvicted: () => void): void => {
+    const hold = (key: string, bytes: number, onEvicted: () => void, keepMs = Infinity): void => {
       if (!(bytes >= 0)) throw new RangeError(`expected a number of bytes, found ${bytes}`);
+      if (!(keepMs >= 0)) throw new RangeError(`expected a number of milliseconds, found ${keepMs}`);
       if (isClosed) return;
       const evict = (): void => {
         release(key);
         onEvicted();
       };
       // Otherwise two large items would evict each other at every use. The measured use covers the rest.
-      const item = { bytes: Math.ceil(Math.min(bytes, this.#cachesBytesMax / 4)), evict };
+      const item = { bytes: Math.ceil(Math.min(bytes, this.#cachesBytesMax / 4)), evict, keepMs };
       release(key);
       items.set(key, item);
       this.#cached.add(item);
       this.cachedBytes += item.bytes;
+      if (keepMs < Infinity) this.#expiringBytes += item.bytes;
       this.trim();
+      this.#sweepLater();
     };
     const close = (): void => {
       isClosed = true;
@@ -123,6 +150,22 @@ export class MemoryBudget {
       this.evictions += 1;
       oldest.evict();
     }
+  }
+
+  #sweepLater(): void {
+    if (this.#isSweepScheduled || this.#expiringBytes <= RESTING_BYTES) return;
+    this.#isSweepScheduled = true;
+    this.#schedule(() => this.#sweep());
+  }
+
+  /** It adds nothing to `evictions`, which tell `status` that memory is short. */
+  #sweep(): void {
+    this.#isSweepScheduled = false;
+    for (const item of this.#cached) {
+      item.keepMs -= SWEEP_MS;
+      if (item.keepMs < 0 && this.#expiringBytes > RESTING_BYTES) item.evict();
+    }
+    this.#sweepLater();
   }
 }
 

@@ -2,10 +2,12 @@
 
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { setTimeout } from 'node:timers';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { getEnvironmentData, resourceLimits, setEnvironmentData } from 'node:worker_threads';
-import { MemoryBudget } from '../../core/kit/memory-budget.ts';
+import { MemoryBudget, SWEEP_MS } from '../../core/kit/memory-budget.ts';
 import { preciseMs } from './clock.ts';
+import { inEmptyContext } from './empty-context.ts';
 
 const MIB = 1 << 20;
 const MEASURE_MS = 10;
@@ -116,5 +118,10 @@ export function workerLimitOf(workerMiB: number): number {
   return heapLimitOf({ flags, workerMiB, reportedBytes: Infinity });
 }
 
-export const threadBudget = new MemoryBudget(threadBytes(), () => memoryUse().share);
+/** The timer would keep the context of whichever request has filled a cache. */
+function scheduleSweep(sweep: () => void): void {
+  inEmptyContext(() => setTimeout(sweep, SWEEP_MS).unref());
+}
+
+export const threadBudget = new MemoryBudget(threadBytes(), () => memoryUse().share, scheduleSweep);
 limitMemory(Number(getEnvironmentData(SETTING)) || null);

@@ -6,6 +6,9 @@
  * After bit flips, engines silently return wrong values or lose keys (E170). The tree also gives synchronous ranges, and opens
  * with one read. In return, a key that is not cached costs two or three reads, and a change rewrites its page: about 50 µs for a
  * read among a million keys, and 140 µs for a saved update.
+ *
+ * The caches hold only what was read. A save updates those pages and values, and leaves new ones out: most, such as the record of an
+ * ended job, are not read until they expire.
  */
 
 import { checksum } from './checksum.ts';
@@ -58,6 +61,8 @@ const INLINE_CHARS = 24;
 /** Estimates of the overhead in V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
 const ENTRY_BYTES = 64;
 const PAGE_BYTES = 256;
+/** Once a quarter of the changes replace something, none counts as growth. */
+const REPLACING_WEIGHT = 4;
 /** Starts a value that is stored as JSON, because UTF-8 cannot hold lone surrogates. */
 const ESCAPE = '\u0001';
 
@@ -131,6 +136,8 @@ interface Step {
 export class CheckedTree {
   /** The memory of the changes since `takeChanges`. */
   changedBytes = 0;
+  /** How much of that replaces pages and values. */
+  #replacingBytes = 0;
   readonly #read: ReadRecord;
   readonly #pages: StoreCache<number, Page>;
   readonly #values: StoreCache<string, string>;
@@ -152,6 +159,11 @@ export class CheckedTree {
     this.#rootId = head.root?.[0] ?? this.#addPage(true, [], [], []);
     this.#rootSum = head.root?.[1] ?? null;
     this.changedBytes = 0;
+  }
+
+  /** See `OrderedStore`. New keys that are scattered among saved ones do not count, because each save rewrites their pages. */
+  get growthBytes(): number {
+    return Math.max(0, this.changedBytes - REPLACING_WEIGHT * this.#replacingBytes);
   }
 
   get(key: string): string | null {
@@ -179,7 +191,7 @@ export class CheckedTree {
     const earlier = this.#changedValues.get(key);
     if (value === null) this.#remove(key);
     else {
-      if (earlier === undefined) this.#open(key);
+      if (earlier === undefined) this.#open(key, value);
       this.#changedValues.set(key, value);
       this.changedBytes += entryBytes(key, value);
     }
@@ -216,6 +228,7 @@ export class CheckedTree {
     this.#firstUnsavedId = this.#nextId;
     this.#records = new Map();
     this.changedBytes = 0;
+    this.#replacingBytes = 0;
     return records;
   }
 
@@ -304,6 +317,7 @@ export class CheckedTree {
     this.#changedPages.set(id, page);
     this.#pages.delete(id);
     this.changedBytes += page.bytes;
+    this.#replacingBytes += page.bytes;
     if (parent === null) this.#rootSum = null;
     else {
       parent.page.sums[parent.index] = null;
@@ -328,12 +342,13 @@ export class CheckedTree {
   }
 
   /** Gives the key an entry that the next save fills. */
-  #open(key: string): void {
+  #open(key: string, value: string): void {
     const path = this.#pathTo(key);
     const { page: leaf, index } = path;
     this.#markChanged(path);
     if (leaf.keys[index] === key) {
       leaf.sums[index] = null;
+      this.#replacingBytes += entryBytes(key, value);
       return;
     }
     insertEntry(leaf, index, key, '');
@@ -402,7 +417,7 @@ export class CheckedTree {
     page.isChanged = false;
     left.bytes -= page.bytes;
     this.#changedPages.delete(id);
-    this.#pages.set(id, page);
+    if (id < this.#firstUnsavedId) this.#pages.set(id, page);
     return checksum(text);
   }
 
@@ -411,8 +426,7 @@ export class CheckedTree {
     const value = this.#changedValues.get(key) as string;
     this.#changedValues.delete(key);
     left.bytes -= entryBytes(key, value);
-    // A short value is in its page, so it is cached only once somebody reads it.
-    if (value.length > INLINE_CHARS || this.#values.get(key) !== undefined) this.#cacheValue(key, value);
+    if (this.#values.has(key)) this.#cacheValue(key, value);
     return this.#putValue(leaf, index, value);
   }
 

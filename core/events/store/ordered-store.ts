@@ -16,6 +16,8 @@ export interface OrderedStore {
   readonly mark: string | null;
   /** The memory that unsaved changes take, including those that are being written. */
   readonly unsavedBytes: number;
+  /** The part of `unsavedBytes` that is new, and that a later save would not write any cheaper. Default: none. */
+  readonly growthBytes?: number;
   /** More unsaved changes than this might not fit on its disk. Default: no limit. */
   readonly unsavedBytesMax?: number;
   get(key: string): string | null;

@@ -3,10 +3,12 @@
  * every cache drops its old generation. So a hit costs one lookup, and an idle store gives all its memory to the busy stores.
  */
 
-import type { CacheAccount } from '../../kit/memory-budget.ts';
+import { type CacheAccount, SHORT_KEEP_MS } from '../../kit/memory-budget.ts';
 
 /** The thread's budget learns of their growth in such steps. */
 const REPORT_BYTES = 64 << 10;
+/** It learns of their use after so many lookups. Caches with fewer in `SHORT_KEEP_MS` save too little time to be worth their memory. */
+const REPORT_LOOKUPS = 1024;
 
 interface Member {
   readonly limitBytes: number;
@@ -21,6 +23,7 @@ export class CacheBudget {
   #youngBytes = 0;
   #oldBytes = 0;
   #reportedBytes = 0;
+  #lookups = 0;
   readonly #account: CacheAccount | undefined;
 
   /** @param account  of the thread's budget, which may evict them all */
@@ -44,10 +47,18 @@ export class CacheBudget {
     member.youngBytes += bytes;
     this.#youngBytes += bytes;
     if (this.#youngBytes > this.#limitBytes / 2) this.#age();
-    const total = this.#youngBytes + this.#oldBytes;
-    if (Math.abs(total - this.#reportedBytes) < REPORT_BYTES) return;
-    this.#reportedBytes = total;
-    this.#account?.hold('', Math.max(0, total), () => this.#clear());
+    if (Math.abs(this.#youngBytes + this.#oldBytes - this.#reportedBytes) >= REPORT_BYTES) this.#report();
+  }
+
+  onLookup(): void {
+    this.#lookups += 1;
+    if (this.#lookups >= REPORT_LOOKUPS) this.#report();
+  }
+
+  #report(): void {
+    this.#lookups = 0;
+    this.#reportedBytes = this.#youngBytes + this.#oldBytes;
+    this.#account?.hold('', Math.max(0, this.#reportedBytes), () => this.#clear(), SHORT_KEEP_MS);
   }
 
   #age(): void {
@@ -104,7 +115,13 @@ export class StoreCache<Key, Value> implements Member {
     budget.join(this);
   }
 
+  /** It does not count as a use. */
+  has(key: Key): boolean {
+    return this.#young.has(key) || this.#old.has(key);
+  }
+
   get(key: Key): Value | undefined {
+    this.#budget.onLookup();
     const young = this.#young.get(key);
     if (young !== undefined) return young;
     const old = this.#old.get(key);

@@ -16,6 +16,8 @@ import { startReplay } from './start-replay.ts';
 
 /** The size estimate looks for strings in at most this many steps, because it runs at every turn. */
 const WEIGHED_STEPS_MAX = 32;
+/** A run that has waited this long may leave the cache. One replay is cheap beside such a wait. */
+const KEEP_MS = 60_000;
 
 export class CachedRun {
   readonly run: Run;
@@ -126,7 +128,7 @@ export class RunCache {
   #weigh(key: string): void {
     const run = this.peek(key);
     if (run === undefined || this.#running.has(key)) return this.#account?.release(key);
-    this.#account?.hold(key, weightOf(run), () => this.#runs.delete(key));
+    this.#account?.hold(key, weightOf(run), () => this.#runs.delete(key), KEEP_MS);
   }
 }
 

@@ -52,6 +52,10 @@ export class DiskStore implements OrderedStore {
     return this.#unwritten.reduce((sum, { bytes }) => sum + bytes, this.#openTree?.changedBytes ?? 0);
   }
 
+  get growthBytes(): number {
+    return this.#openTree?.growthBytes ?? 0;
+  }
+
   get unsavedBytesMax(): number {
     return unwrittenBytesFor(this.#engine.freeBytes ?? Infinity);
   }

@@ -12,10 +12,12 @@ import { pathToFileURL } from 'node:url';
 import type { RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import { StoreDamageError, StoreReadError } from '../../../core/events/store/ordered-store.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { SHORT_KEEP_MS } from '../../../core/kit/memory-budget.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { preciseMs } from '../../kit/clock.ts';
 import { spaceAt } from '../../kit/free-space.ts';
+import { threadBudget } from '../../kit/thread-memory.ts';
 import type { Engine } from './disk-store.ts';
 import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
 
@@ -35,6 +37,8 @@ const MOVES_AT_ONCE = 8;
 /** A call of the library costs more than a small row. */
 const ROWS_PER_PUT = 32;
 const CACHE_KIB = 1024;
+/** The thread's budget learns the size of SQLite's cache after so many reads. */
+const REPORT_READS = 16;
 const PAGE_BYTES = 4096;
 const PAGES_PER_TURN = 256;
 /** Free pages that are not worth giving back. */
@@ -98,6 +102,9 @@ export class SqliteEngine implements Engine {
   #readMoved: Statement | null = null;
   /** Why a read has ended the transaction of the running write. */
   #writeFailure: unknown = null;
+  readonly #cache = threadBudget.cacheAccount();
+  /** How many records were read since SQLite's cache was last emptied. */
+  #reads = 0;
 
   /** A store that is opened only to read takes no lock, and its files stay as they are. */
   constructor(directory: string, mode: 'read' | 'write') {
@@ -112,6 +119,7 @@ export class SqliteEngine implements Engine {
   }
 
   read(id: number): string | undefined {
+    this.#countRead();
     const isWriting = this.#isWriting;
     try {
       const row = (this.#open().read.get(id) ?? this.#readMoved?.get(id)) as { bytes: Uint8Array | null } | undefined;
@@ -122,6 +130,24 @@ export class SqliteEngine implements Engine {
       this.#writeFailure = cause;
       this.#rollBack();
       return this.read(id);
+    }
+  }
+
+  /** SQLite has a cache for each store, and a read adds about a page to it. */
+  #countRead(): void {
+    this.#reads += 1;
+    if (this.#reads % REPORT_READS !== 0) return;
+    const bytes = Math.min(this.#reads * PAGE_BYTES, CACHE_KIB * 1024);
+    this.#cache.hold('', bytes, () => this.#emptyCache(), SHORT_KEEP_MS);
+  }
+
+  #emptyCache(): void {
+    this.#reads = 0;
+    this.#cache.release('');
+    try {
+      this.#database.exec('PRAGMA shrink_memory');
+    } catch {
+      // A timer or another pipeline may be the caller. The next read or write reports a lasting problem.
     }
   }
 
@@ -160,6 +186,7 @@ export class SqliteEngine implements Engine {
     } finally {
       // After a failure too, or the write-ahead log would keep a full disk full. The next write tries again.
       await this.#shrink().catch(() => {});
+      this.#emptyCache();
     }
   }
 
@@ -237,6 +264,7 @@ export class SqliteEngine implements Engine {
     if (this.#isClosed) return;
     this.#detach();
     this.#isClosed = true;
+    this.#cache.close();
     this.#database.close();
   }
 

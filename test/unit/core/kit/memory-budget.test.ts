@@ -1,6 +1,7 @@
 import { MemoryBudget } from '../../../../core/kit/memory-budget.ts';
 import { heapLimitOf } from '../../../../runtime/kit/thread-memory.ts';
 import { assert, suite } from '../../../support/suite.ts';
+import { sweptBudget } from '../../../support/swept-budget.ts';
 
 const t = suite('kit/memory-budget');
 
@@ -54,6 +55,30 @@ t("takes the heap's limit from the last flag, which also overrules a worker's", 
     heapLimitOf({ flags, workerMiB, reportedBytes: 400 << 20 }) >> 20;
   const twice = '--max-old-space-size=64 --max_old_space_size=256';
   assert.equal([mibOf(twice), mibOf(twice, 32), mibOf('', 32), mibOf('--max-old-space-size=0')], [256, 256, 32, 380]);
+});
+
+t('evicts an item that was unused for its keepMs, reports no shortage, and then leaves no timer', () => {
+  const { budget, timers, rest } = sweptBudget();
+  const cache = budget.cacheAccount();
+  const evicted: string[] = [];
+  const hold = (key: string, keepMs?: number) => cache.hold(key, 2 << 20, () => evicted.push(key), keepMs);
+  hold('lasting');
+  assert.is(timers.length, 0);
+  for (const key of ['used', 'unused']) hold(key, 2000);
+  rest(2);
+  hold('used', 2000);
+  assert.equal([evicted, timers.length], [[], 1]);
+  rest(2);
+  assert.equal(evicted, ['unused']);
+  rest(1);
+  assert.equal([evicted, timers.length, budget.evictions], [['unused', 'used'], 0, 0]);
+  assert.throws(() => hold('wrong', Number.NaN), RangeError);
+});
+
+t('starts no timer for small caches', () => {
+  const { budget, timers } = sweptBudget();
+  budget.cacheAccount().hold('small', 500_000, () => {}, 0);
+  assert.is(timers.length, 0);
 });
 
 t.run();

@@ -32,8 +32,10 @@ import {
   StoreDamageError,
   StoreReadError,
 } from '../../../../../core/events/store/ordered-store.ts';
+import { UnsavedChanges } from '../../../../../core/events/store/unsaved-changes.ts';
 import { InvariantViolation } from '../../../../../core/kit/assert.ts';
 import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
+import { TransientSet } from '../../../../../core/kit/transient-map.ts';
 import { raceAbort } from '../../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../../kit/retry.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
@@ -61,6 +63,8 @@ const PROGRESS_MS = 5000;
 const CLOSE_MS = 1000;
 /** Read errors with less time between them count as one lasting problem. */
 const READ_ERRORS_MS = 60_000;
+
+const unsavedChanges = new UnsavedChanges();
 
 /** What is saved with the store. */
 interface Saved extends StorePosition {
@@ -129,7 +133,7 @@ export class StateMirror {
   readonly #queue = new SerialQueue();
   /** A read that has not begun. */
   #nextRead: Promise<void> | null = null;
-  readonly #commits = new Set<Promise<unknown>>();
+  readonly #commits = new TransientSet<Promise<unknown>>();
   #saving: Promise<void> | null = null;
   #stopTimer: (() => void) | null = null;
   #stopRefresh = (): void => {};
@@ -282,6 +286,7 @@ export class StateMirror {
   async #close(halted: Error | null): Promise<void> {
     this.halted = halted;
     this.#closing.abort(halted ?? new Error(`pipeline ${this.#options.pipeline} was closed`));
+    this.#countUnsaved();
     if (halted !== null) this.#listener.onHalted?.(halted);
     this.#stopTimer?.();
     this.#stopRefresh();
@@ -478,10 +483,15 @@ export class StateMirror {
 
   // Saving
 
+  #countUnsaved(): void {
+    this.#memory.bytes = this.#store.unsavedBytes;
+    unsavedChanges.update(this, this.#closing.signal.aborted ? { unsavedBytes: 0 } : this.#store);
+  }
+
   /** Counts them towards the thread's budget. A small disk lowers the limit. @param share  of what the budget allows them */
   #hasUnsaved(share: number): boolean {
     const { unsavedBytes, unsavedBytesMax = Infinity } = this.#store;
-    this.#memory.bytes = unsavedBytes;
+    this.#countUnsaved();
     return unsavedBytes > Math.min(share * (unsavedBytes + this.#memory.room), unsavedBytesMax);
   }
 
@@ -494,7 +504,8 @@ export class StateMirror {
     if (!this.isOnDisk || this.#saving !== null || this.#closing.signal.aborted) return;
     const { startTimer = systemTimer } = this.#options.seams;
     const save = (): void => void this.#save().catch(() => {}); // closed
-    if (this.#hasUnsaved(SAVE.atShare) && this.isReady) save();
+    const isDue = this.#hasUnsaved(SAVE.atShare) || unsavedChanges.shouldSave(this);
+    if (isDue && this.isReady) save();
     else this.#stopTimer ??= startTimer(SAVE.everyMs, save);
   }
 
@@ -533,7 +544,7 @@ export class StateMirror {
     }
     this.#records.flush();
     await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts, hasPacks: true } satisfies Saved));
-    this.#memory.bytes = this.#store.unsavedBytes;
+    this.#countUnsaved();
   }
 
   /** Waiting is better than working with a part of the state. */

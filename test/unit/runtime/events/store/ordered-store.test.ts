@@ -4,11 +4,13 @@ import { join } from 'node:path';
 import { EMPTY_HEAD, HEAD, parseHead, type RecordChanges } from '../../../../../core/events/store/checked-tree.ts';
 import { memoryStore, type OrderedStore, StoreDamageError } from '../../../../../core/events/store/ordered-store.ts';
 import { CacheBudget, StoreCache, TreeBudgets } from '../../../../../core/events/store/store-cache.ts';
+import { UnsavedChanges } from '../../../../../core/events/store/unsaved-changes.ts';
 import { DiskStore, type Engine } from '../../../../../runtime/events/store/disk-store.ts';
 import { openStore, StoreLockedError, verifyStore } from '../../../../../runtime/events/store/open-store.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
+import { sweptBudget } from '../../../../support/swept-budget.ts';
 import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';
 
 const ALL = { from: '', before: '\uffff\uffff', limit: Infinity };
@@ -96,8 +98,10 @@ async function play(seed: number, first: OrderedStore, reopen: (store: OrderedSt
 class MapEngine implements Engine {
   records = new Map<number, string>();
   isFull = false;
+  reads = 0;
 
   read(id: number): string | undefined {
+    this.reads += 1;
     return this.records.get(id);
   }
 
@@ -272,6 +276,68 @@ stores('caches stay within one budget together, and keep what is used', () => {
     assert.is(hot.get(0), 'hot');
   }
   for (const cache of caches) assert.is(cache.get(90), undefined);
+});
+
+/** 2,000 keys of 1 KB, with room to cache them all. */
+function roomyStore() {
+  const swept = sweptBudget();
+  const engine = new MapEngine();
+  const store = new DiskStore(engine, EMPTY_HEAD, new TreeBudgets(swept.budget).share(64 << 20));
+  const keys = Array.from({ length: 2000 }, (_, at) => `key${at}`);
+  const setAll = (letter: string): void => {
+    for (const key of keys) store.set(key, letter.repeat(1000));
+  };
+  const missesFor = (letter: string): number => {
+    engine.reads = 0;
+    for (const key of keys) assert.is(store.get(key), letter.repeat(1000));
+    return engine.reads;
+  };
+  return { ...swept, store, setAll, missesFor };
+}
+
+stores('a save caches nothing new, and keeps what was read up to date', async () => {
+  const { store, budget, setAll, missesFor } = roomyStore();
+  setAll('a');
+  await store.save('1');
+  assert.is(budget.cachedBytes, 0);
+  assert.ok(missesFor('a') > 2000);
+  setAll('b');
+  await store.save('2');
+  assert.is(missesFor('b'), 0);
+});
+
+stores('the cache stays while it is busy, and goes at rest', async () => {
+  const { store, budget, timers, rest, setAll, missesFor } = roomyStore();
+  setAll('a');
+  await store.save('1');
+  missesFor('a');
+  for (let round = 0; round < 5; round++) {
+    rest(2);
+    assert.is(missesFor('a'), 0);
+  }
+  rest(3);
+  assert.equal([budget.cachedBytes, timers.length], [0, 0]);
+  assert.ok(missesFor('a') > 2000);
+});
+
+stores('stores that grow save early, by what they have together, and stores that update keys wait', async () => {
+  const changes = new UnsavedChanges();
+  const [first, second, small] = [roomyStore(), roomyStore(), roomyStore()];
+  const all = [first.store, second.store, small.store];
+  const due = (): boolean[] => {
+    for (const store of all) changes.update(store, store);
+    return all.map((store) => changes.shouldSave(store));
+  };
+  small.store.set('key', 'value');
+  first.setAll('a');
+  assert.equal(due(), [false, false, false]);
+  second.setAll('a');
+  assert.equal(due(), [true, true, false]);
+  for (const { store, setAll } of [first, second]) {
+    await store.save('1');
+    setAll('b');
+  }
+  assert.equal(due(), [false, false, false]);
 });
 
 stores.run();

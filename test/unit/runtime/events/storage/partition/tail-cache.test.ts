@@ -1,6 +1,7 @@
 import { MemoryBudget } from '../../../../../../core/kit/memory-budget.ts';
 import { TailCache } from '../../../../../../runtime/events/storage/partition/tail-cache.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
+import { sweptBudget } from '../../../../../support/swept-budget.ts';
 
 const t = suite('events/log/tail-cache');
 
@@ -30,6 +31,22 @@ t('all partitions share the budget of their thread, and the oldest tails go firs
   );
   for (const cache of caches) cache.clear();
   assert.is(budget.cachedBytes, 0);
+});
+
+t('keeps nothing for a reader that only looks at the last batch now and then', () => {
+  const cache = new TailCache();
+  for (let first = 0; first < 12; first++) {
+    cache.add(batchAt(first), { first, next: first + 1 });
+    if (first % 3 === 2) assert.is(cache.read(first, { to: first + 1, bytesMax: 1 }), null);
+  }
+});
+
+t('the tails of all partitions shrink to a MiB at rest', () => {
+  const { budget, rest } = sweptBudget();
+  for (let count = 0; count < 50; count++) new TailCache(budget).add(batchAt(0), { first: 0, next: 1 });
+  assert.is(budget.cachedBytes, 5_000_000);
+  rest(3);
+  assert.is(budget.cachedBytes, 1_000_000);
 });
 
 t.run();
