@@ -11,12 +11,15 @@ import { FOLD_BYTES_MAX, FOLD_STEP, FOLDED_BYTES, startFolding } from './crc32c-
 const TABLES = crcTables(0x82f63b78);
 /** Below this, copying the bytes to where WebAssembly sees them costs more than it saves. */
 const WORTH_FOLDING = 512;
-const fold = startFolding();
+/** Undefined until the first long input, because WebAssembly takes memory. Null where there is none. */
+let fold: ReturnType<typeof startFolding> | undefined;
 
 export function crc32c(bytes: Uint8Array, start: number, end: number): number {
   let crc = -1;
   let at = start;
-  while (end - at >= WORTH_FOLDING && fold !== null) {
+  while (end - at >= WORTH_FOLDING) {
+    if (fold === undefined) fold = startFolding();
+    if (fold === null) break;
     const size = Math.min(FOLD_BYTES_MAX, (end - at) & -FOLD_STEP);
     crc = crcOf(TABLES, fold(bytes.subarray(at, at + size), crc), 0, FOLDED_BYTES, 0);
     at += size;

@@ -120,3 +120,11 @@ function describe(text: string, from: number, { state, firstLine }: Fault): stri
   const line = firstLine === undefined && !/[\r\n]/.test(text) ? '' : `line ${(firstLine ?? 1) + lines.length - 1}, `;
   return `${line}column ${(lines.at(-1)?.length ?? 0) + 1}: expected ${expected}, found ${found ?? 'the end of the text'}`;
 }
+
+/** JSON with the keys of every object sorted. */
+export function canonicalJson(value: unknown): string {
+  return JSON.stringify(value, (_, inner: unknown) => {
+    if (typeof inner !== 'object' || inner === null || Array.isArray(inner)) return inner;
+    return Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)));
+  });
+}

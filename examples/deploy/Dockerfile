@@ -22,6 +22,8 @@ ENV NODE_ENV=production \
     THREADKEEPER_ADMIN_HOST=0.0.0.0 \
     THREADKEEPER_ADMIN_PORT=8080 \
     THREADKEEPER_LOG_FORMAT=json
+# The user node cannot write the code cache, so fill it now. It depends on NODE_OPTIONS, so this comes after ENV.
+RUN node_modules/.bin/threadkeeper warm-cache
 USER node
 VOLUME /data
 EXPOSE 2181 2182 2183 8080

@@ -16,11 +16,14 @@ import {
 } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
-import { setTimeout } from 'node:timers';
+import timers from 'node:timers';
 import { runInThisContext, Script } from 'node:vm';
 
 /** `import` would also load Web Crypto. */
 const { createHash, randomUUID }: typeof import('node:crypto') = createRequire(process.execPath)('node:crypto');
+
+/** A script may first run while a test has fake timers on. */
+const { setTimeout } = timers;
 
 /** The file has the length of its index in 4 bytes, the index as JSON, and the code of each script. */
 type CodeIndex = Record<string, readonly [digest: string, offset: number, length: number]>;
@@ -39,6 +42,12 @@ export class CodeCache {
     this.#file = codeFileOf(path);
     this.#kept = this.#file === null ? null : new CodeFile(this.#file);
     this.#saveAfterMs = saveAfterMs;
+  }
+
+  /** Whether a start would find code for the script `url`. */
+  static has(path: string, url: string): boolean {
+    const file = codeFileOf(path);
+    return file !== null && CodeFile.readAll(file).has(url);
   }
 
   /** @param url  its name in stack traces @returns the value of the script */
@@ -140,7 +149,7 @@ class CodeFile {
 }
 
 /** Where this Node.js, with its flags, keeps the code of the scripts at `path`. Null if it keeps none. */
-export function codeFileOf(path: string): string | null {
+function codeFileOf(path: string): string | null {
   if (!hasCache()) return null;
   // V8's code begins with hashes of its version and its flags. `cachedDataVersionTag` also covers the processor's features, which
   // bytecode does not depend on, and which differ between the machine that builds an image and the one that runs it.

@@ -24,10 +24,17 @@ import { CodeCache } from './code-cache.ts';
  */
 export type LibraryIndex = Record<string, readonly [offset: number, length: number, ...imports: (number | string)[]]>;
 
+declare global {
+  interface ImportMeta {
+    /** Runs every module that has been imported but not used yet. Only in the pack: Node.js itself defers none. */
+    readonly runImports?: () => void;
+  }
+}
+
 type ModuleFunction = (
   load: (name: string) => unknown,
   importLater: (specifier: string) => Promise<unknown>,
-  meta: Pick<ImportMeta, 'url' | 'resolve'>,
+  meta: Pick<ImportMeta, 'url' | 'resolve' | 'runImports'>,
   defer: (path: string) => object,
 ) => unknown;
 
@@ -82,6 +89,10 @@ const LOAD_ON_READ = new Proxy(
   },
 );
 
+function runImports(): void {
+  for (const path of sources.keys()) load(path);
+}
+
 /** Also fetches all that it imports. */
 function sourceOf(path: string): string {
   const known = sources.get(path);
@@ -102,7 +113,7 @@ function sourceOf(path: string): string {
 function run(path: string): unknown {
   const url = DIST + path;
   const module = cache.run<ModuleFunction>(`${DIST}modules/${path}`, sourceOf(path));
-  const meta = { url, resolve: (name: string) => import.meta.resolve(name) };
+  const meta = { url, resolve: (name: string) => import.meta.resolve(name), runImports };
   return module(load, (specifier) => importFrom(url, specifier), meta, defer);
 }
 

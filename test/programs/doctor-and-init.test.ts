@@ -42,7 +42,7 @@ t('where all is well nothing fails, and nothing is left behind', async () => {
   assert.equal(failures, []);
   assert.is(exitCode, 0);
   const checks = new Set(findings.map(({ check }) => check));
-  assert.equal([...checks], ['node', 'memory', 'files', 'clock', 'port', 'directory']);
+  assert.equal([...checks], ['node', 'cache', 'memory', 'files', 'clock', 'port', 'directory']);
   assert.equal(readdirSync(join(directory.path, 'data')), ['1']);
   assert.equal(readdirSync(join(directory.path, 'data', '1')), ['myid']);
 });

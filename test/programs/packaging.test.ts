@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { buildSync } from 'esbuild';
+import { modulesUntilFirstJob } from '../support/loaded-modules.ts';
 import { makePageProject } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -87,7 +88,10 @@ t('a bundle may have clients and workflows, and the main entry until a start, wh
 t('a stack frame names a file that has its line, also without the code cache', () => {
   for (const stack of [run('frames.js'), run('frames.js', 'uncached')]) {
     const [, url = '', line] = /(file:\S+):(\d+):\d+/.exec(stack) ?? [];
-    assert.match(readFileSync(new URL(url), 'utf8').split('\n')[Number(line) - 1] ?? '', 'expected a concurrency');
+    assert.match(
+      readFileSync(new URL(url), 'utf8').split('\n')[Number(line) - 1] ?? '',
+      'throw new RangeError(`handler',
+    );
   }
 });
 
@@ -110,6 +114,28 @@ t('the entry points and the pipelines are in the pack', () => {
   ]) {
     assert.match(readFileSync(join(ROOT, `dist/runtime/${path}.js`), 'utf8').slice(0, 20), '// A stub', path);
   }
+});
+
+t('the pack and the bundles have only ASCII, and no comments', () => {
+  for (const path of [
+    'kit/library.pack',
+    'ensemble/replica/replica-thread.bundle',
+    'ensemble/replica/replica-thread.bundled.cjs',
+  ]) {
+    // The pack begins with a binary number.
+    const text = readFileSync(join(ROOT, 'dist/runtime', path), 'latin1').slice(4);
+    assert.is(/[\x80-\xff].*|^ *\* @(param|throws).*|^\/\/ \S+\.js$/m.exec(text)?.[0], undefined, path);
+  }
+});
+
+t('the main thread loads at most 600 modules until its first job has ended, and none that replays a workflow', () => {
+  const modules = modulesUntilFirstJob(ROOT);
+  assert.ok(modules.includes('tapable') && modules.some((url) => url.endsWith('plugins/job/attempt.js')));
+  assert.ok(modules.length <= 600, `${modules.length} modules: read a feature's exports only once it is used`);
+  assert.equal(
+    modules.filter((url) => url.includes('workflow/replay/')),
+    [],
+  );
 });
 
 t('the list for tracers leads to every dependency but that of the command line', () => {

@@ -1,6 +1,6 @@
 /**
- * Lists the modules that the main thread of an app loads until its first job has ended, for any built tree. It asks V8 for every file
- * that it has compiled, so stubs and the files of dependencies count too. Node.js's own modules don't.
+ * Lists the modules that the main thread of an app loads until its first job has ended, for any built tree. Those are the package's own
+ * modules that V8 has compiled, and the dependencies and parts of Node.js that they import, each by its name.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -17,11 +17,17 @@ const PROGRAM = `(async () => {
 })()`;
 
 const LISTENER = `const urls = new Set(), session = new (require('node:inspector').Session)();
+const dist = require('node:url').pathToFileURL('dist/').href;
+const { prototype } = require('node:module'), original = prototype.require;
+prototype.require = function (name) {
+  if (this.filename?.endsWith('library.js')) urls.add(name);
+  return original.call(this, name);
+};
 session.connect();
-session.on('Debugger.scriptParsed', ({ params: { url } }) => url.startsWith('file:') && urls.add(url));
+session.on('Debugger.scriptParsed', ({ params: { url } }) => url.startsWith(dist) && urls.add(url));
 session.post('Debugger.enable');`;
 
-/** @param root  the folder with the package.json of a built tree @returns their URLs */
+/** @param root  the folder with the package.json of a built tree @returns their URLs or names */
 export function modulesUntilFirstJob(root: string, node = process.execPath): readonly string[] {
   const data = makeTemporaryDirectory('modules');
   try {

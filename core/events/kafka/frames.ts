@@ -11,6 +11,7 @@ import { KafkaErrorCode } from './error-code.ts';
 import type { Fields, ReadOf, WrittenOf } from './field.ts';
 import { FrameReader, REQUEST_ELEMENTS_MAX } from './frame-reader.ts';
 import { FrameWriter, stringSize } from './frame-writer.ts';
+import { apiVersions } from './messages/connection.ts';
 
 const writer = new FrameWriter();
 
@@ -137,12 +138,12 @@ export function decodeResponse<Response extends Fields>(
 }
 
 function hasTaggedHeader({ key, flexibleSince }: Api, version: number): boolean {
-  return version >= flexibleSince && key !== apis.apiVersions.key;
+  return version >= flexibleSince && key !== apiVersions.key;
 }
 
 /** A server that does not know our version of ApiVersions says so in version 0 (KIP-511). The error code comes first in all. */
 function isRefusedVersion({ key }: Api, input: FrameReader): boolean {
-  if (key !== apis.apiVersions.key) return false;
+  if (key !== apiVersions.key) return false;
   const errorCode = input.int16();
   input.position -= 2;
   return errorCode === KafkaErrorCode.unsupportedVersion;

@@ -38,7 +38,7 @@ import {
 import { patternOf } from './schema-pattern.ts';
 
 export type { JsonSchema } from './schema-document.ts';
-export { canonicalJson, sameJson } from './schema-facts.ts';
+export { sameJson } from './schema-facts.ts';
 
 export type Compatibility = 'none' | 'backward' | 'forward' | 'full';
 

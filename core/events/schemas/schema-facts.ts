@@ -5,6 +5,7 @@
  * Uses only what a fact says explicitly, so every answer holds whatever else the schemas contain.
  */
 
+import { canonicalJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { isKeywords, type Keywords } from './schema-document.ts';
 
@@ -109,11 +110,4 @@ function typeOfValue(value: unknown): DataType {
 /** Equal as JSON, whatever the order of keys. */
 export function sameJson(a: unknown, b: unknown): boolean {
   return canonicalJson(a) === canonicalJson(b);
-}
-
-/** JSON with the keys of every object sorted. */
-export function canonicalJson(value: unknown): string {
-  return JSON.stringify(value, (_, inner: unknown) =>
-    isKeywords(inner) ? Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1))) : inner,
-  );
 }

@@ -16,6 +16,8 @@ ENV NODE_ENV=production \
     NODE_OPTIONS="--max-semi-space-size=8 --max-old-space-size=256" \
     THREADKEEPER_DATA_DIR=/data/threadkeeper \
     PORT=3000
+# The user node cannot write the code cache, so fill it now. It depends on NODE_OPTIONS, so this comes after ENV.
+RUN node_modules/.bin/threadkeeper warm-cache
 EXPOSE 3000
 # Platforms mount a volume as root, so this hands a folder on it to the user node, and then becomes that user.
 # With exec, and without npm in between, the platform's signal reaches the server.

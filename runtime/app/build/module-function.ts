@@ -7,7 +7,8 @@
  *     import { erase } from './erase.js';      const $0 = $defer('erase.js');
  *     const onErase = (key) => erase(key);     const onErase = (key) => (0, $0.erase)(key);
  *
- * All other imports load at once, and become constants: those of packages, `import './effect.js'`, `import *` and `export *`.
+ * So is one from a rarely used part of Node.js. All other imports load at once, and become constants: those of packages,
+ * `import './effect.js'`, `import *` and `export *`.
  */
 
 import { posix } from 'node:path';
@@ -30,6 +31,9 @@ export interface ModuleFunction {
 export function toModuleFunction(path: string, source: string): ModuleFunction {
   return new Rewrite(path, source).result();
 }
+
+/** Most apps never use these, and Node.js has not loaded them yet. */
+const RARE_BUILTINS = /^node:(child_process|https|stream\/consumers|tls|zlib)$/;
 
 type Loader = '$load' | '$defer';
 
@@ -133,20 +137,22 @@ class Rewrite {
       if (node.options) this.#isPossible = false;
       this.#edits.push([node.start, node.start, '$']);
     } else if (node.type === 'MetaProperty' && node.meta.name === 'import') {
-      if (!/^\.(url|resolve)\b/.test(this.#source.slice(node.end))) this.#isPossible = false;
+      if (!/^\.(url|resolve|runImports)\b/.test(this.#source.slice(node.end))) this.#isPossible = false;
       this.#edits.push([node.start, node.end, '$meta']);
     }
   }
 
   #onImport({ start, end, source, specifiers }: ImportDeclaration): void {
+    const isRare = RARE_BUILTINS.test(this.#resolve(source));
     const hasOnlyNames = specifiers.length > 0 && specifiers.every(({ type }) => type === 'ImportSpecifier');
     const loader = hasOnlyNames ? this.#loaderOf(source) : '$load';
-    const module = this.#moduleOf(source, loader);
+    const module = isRare ? `$load(${this.#textOf(source)})` : this.#moduleOf(source, loader);
     for (const one of specifiers) {
       // A CommonJS module is its own default.
       const whole = one.type === 'ImportDefaultSpecifier' ? `${module}.default ?? ${module}` : module;
       const value = one.type === 'ImportSpecifier' ? `${module}.${this.#textOf(one.imported)}` : whole;
-      if (loader === '$defer') this.#deferred.set(one.local.name, value);
+      if (isRare) this.#deferred.set(one.local.name, `(${value})`);
+      else if (loader === '$defer') this.#deferred.set(one.local.name, value);
       else this.#head.push(`const ${one.local.name} = ${value};`);
     }
     this.#edits.push([start, end, '']);

@@ -6,7 +6,7 @@
 export type Level = 'ok' | 'warn' | 'fail';
 
 export interface Finding {
-  /** One of `node`, `memory`, `files`, `clock`, `port`, `directory`, `disk`, `backup`. */
+  /** One of `node`, `cache`, `memory`, `files`, `clock`, `port`, `directory`, `disk`, `backup`. */
   readonly check: string;
   readonly level: Level;
   /** The state that was found. */
@@ -40,6 +40,12 @@ export interface DirectoryFact {
   readonly newestMs: number | null;
 }
 
+export interface CacheFact {
+  readonly isFilled: boolean;
+  /** By this user. */
+  readonly isWritable: boolean;
+}
+
 const MIB = 1024 * 1024;
 const NODE_MIN = [20, 11] as const;
 const FILES_MIN = 4096;
@@ -62,6 +68,15 @@ export function judgeNode(version: string): Finding {
     `Node.js ${version}`,
     `install Node.js ${NODE_MIN.join('.')} or newer`,
   );
+}
+
+export function judgeCache({ isFilled, isWritable }: CacheFact): Finding {
+  const advice =
+    'run `threadkeeper warm-cache` when you build the image, in the same folder and with the same NODE_OPTIONS';
+  const missing = 'the code cache for this Node.js and its flags is missing';
+  if (isFilled) return finding('cache', 'ok', 'the code cache is filled', advice);
+  if (isWritable) return finding('cache', 'ok', `${missing}; the first start as this user fills it`, advice);
+  return finding('cache', 'warn', `${missing} and cannot be written, so every start is slower`, advice);
 }
 
 /** @param availableBytes  that this process may still allocate */

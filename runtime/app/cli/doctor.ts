@@ -42,6 +42,7 @@ import { listenError } from '../listen-error.ts';
 import {
   type DirectoryFact,
   type Finding,
+  judgeCache,
   judgeClock,
   judgeDirectory,
   judgeDisk,
@@ -52,6 +53,7 @@ import {
   type PortFact,
 } from './doctor-findings.ts';
 import { ExitCode } from './exit-code.ts';
+import { lookAtCache } from './warm-cache.ts';
 
 /** Writes per directory; the median counts. */
 const SYNCS = 9;
@@ -83,6 +85,7 @@ async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
   }
   return [
     judgeNode(process.versions.node),
+    judgeCache(lookAtCache()),
     judgeMemory(availableBytes(ensemble), ensemble.servers.length),
     judgeFiles(openFilesLimit()),
     judgeClock(nowMs, directories),

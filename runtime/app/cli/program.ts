@@ -134,6 +134,11 @@ function declareChecks(program: Command, run: RunCommand): void {
     .action(run(async () => (await import('./doctor.ts')).runDoctor));
 
   program
+    .command('warm-cache')
+    .description('fill the code cache while you build an image, so that it starts faster')
+    .action(run(async () => (await import('./warm-cache.ts')).runWarmCache));
+
+  program
     .command('bench')
     .description('measure reads and writes of a ZooKeeper-compatible server from a Node.js client')
     .option('--server <HOST:PORT,…>', 'the servers', 'localhost:2181')

@@ -1,5 +1,7 @@
 /** `threadkeeper start`: runs the ensemble and its pipelines until SIGTERM or Ctrl-C, then drains them and exits with 0. */
 
+// It has to see the terminal before that is closed.
+import '../terminal.ts';
 import { failureOf } from '../../../core/events/results/failure.ts';
 import { ConfigError, PluginError } from '../../../core/kit/errors.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';

@@ -14,12 +14,15 @@ import type { Runtime } from '../runtime.ts';
 import { CHECK_REQUESTS } from './check-requests.ts';
 
 export async function openGuestApi(path: string, runtime: Runtime, log: Log): Promise<{ close(): Promise<void> }> {
-  const sampler = new FlowSampler(log);
+  let sampler: FlowSampler | undefined;
   const api = new ApiServer({
     ui: { host: 'localhost', password: null, readOnly: false },
     isTrusted: true,
     runtime: async () => runtime,
-    loadRequests: async () => adminRequests(GUEST_REQUESTS, CHECK_REQUESTS, dashboardRequests(sampler)),
+    async loadRequests() {
+      sampler ??= new FlowSampler(log);
+      return adminRequests(GUEST_REQUESTS, CHECK_REQUESTS, dashboardRequests(sampler));
+    },
     sendFile: (_, response) => refuse(response, { status: 404, text: 'not found' }),
     log,
   });
@@ -33,5 +36,5 @@ export async function openGuestApi(path: string, runtime: Runtime, log: Log): Pr
   server.headersTimeout = 0;
   server.requestTimeout = 0;
   await listen(server, { path, exclusive: true, backlog: WAITING_MAX });
-  return { close: () => api.close(server).finally(() => sampler.close()) };
+  return { close: () => api.close(server).finally(() => sampler?.close()) };
 }

@@ -16,13 +16,13 @@ import { REMOTE_REQUESTS } from '../requests/remote-requests.ts';
 import { SESSION_REQUESTS } from '../requests/session-requests.ts';
 import type { Runtime } from '../runtime.ts';
 
-const REQUESTS = new AdminRequests([OPERATION_REQUESTS, REMOTE_REQUESTS, SESSION_REQUESTS]);
-
 export class OwnRoutes implements DirectCalls {
   isOpen = true;
   readonly #runtime: Runtime;
   readonly #closed = sharedAbort();
   #pending = 0;
+  /** Made at the first call, because most apps never need their code. */
+  #requests: AdminRequests<Runtime> | null = null;
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
@@ -75,7 +75,9 @@ export class OwnRoutes implements DirectCalls {
   #answer(name: string, body: string, signal: AbortSignal, onStored?: () => void): AdminAnswer {
     signal.throwIfAborted();
     const context = { host: this.#runtime, signal, isOwnCall: true, onStored };
-    const answer = () => REQUESTS.answer(name, parseParams(body), context);
+    const requests = this.#requests ?? new AdminRequests([OPERATION_REQUESTS, REMOTE_REQUESTS, SESSION_REQUESTS]);
+    this.#requests = requests;
+    const answer = () => requests.answer(name, parseParams(body), context);
     // The hooks of a request see its caller's context. Other routes may serve several callers, or outlive theirs.
     return name === 'runtime.request' ? answer() : inEmptyContext(answer);
   }

@@ -155,7 +155,6 @@ export async function loadOwnerCode(): Promise<void> {
     import('../../client/bus-client.ts'),
     import('../../client/index.ts'),
     import('../../kit/bus/control.ts'),
-    import('../../events/pipeline/base/topics/observe.ts'),
     import('../../events/pipeline/pipelines.ts'),
     import('../../events/pipeline/base/state/store-folders.ts'),
     import('../../events/store/sqlite-engine.ts').then(({ preloadEngine }) => preloadEngine()),
@@ -163,4 +162,5 @@ export async function loadOwnerCode(): Promise<void> {
     import('../../events/shared/tree-access/client-tree.ts'),
     import('../../events/topics/open-event-log.ts'),
   ]);
+  import.meta.runImports?.();
 }

@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto';
 import { fillIn, type Path, redact, textOf } from '../../../core/events/plan/redaction.ts';
-import { canonicalJson } from '../../../core/events/schemas/schema-compatibility.ts';
+import { canonicalJson } from '../../../core/kit/json-text.ts';
 import type { LoadedConfig } from '../config/load.ts';
 
 /** Bytes of the largest entry, which one transaction writes into two znodes. */

@@ -3,6 +3,8 @@
  * go to the owner's socket, without the browser's cookies.
  */
 
+// It lists the page's files, which a deploy may have removed by the first visit.
+import './page-files.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { type Refusal, refusalOfOtherSites } from '../http/admission.ts';
 import { BODY_BYTES_MAX } from '../http/api-server.ts';

@@ -3,6 +3,8 @@
  * The number of connections and the time to send a request are limited.
  */
 
+// It lists the page's files, which a deploy may have removed by the first visit.
+import './page-files.ts';
 import http from 'node:http';
 import https from 'node:https';
 import { listen } from '../../ensemble/net/sockets.ts';

@@ -30,7 +30,7 @@ export class TopicsPart implements Part {
   readonly #context: PartContext;
   readonly #uses: Uses;
   readonly #logObservers = new LogObservers();
-  readonly #externalTopics = new ExternalTopics();
+  #usedExternalTopics: ExternalTopics | undefined;
   readonly #stuck = new StuckGroups(monotonicMs);
   #places: TopicPlaces | null = null;
 
@@ -114,7 +114,7 @@ export class TopicsPart implements Part {
 
   async endGroups(): Promise<void> {
     (await this.#uses.eventLog.ifOpened())?.endGroups();
-    await this.#externalTopics.endGroups();
+    await this.#usedExternalTopics?.endGroups();
   }
 
   async #joinAsMember(topic: string, options: ConsumerOptions): Promise<MemberSource> {
@@ -140,6 +140,11 @@ export class TopicsPart implements Part {
     const problem = `a consumer in group ${group} takes events of topic ${topic} away from pipeline ${reader.name}: give it another group`;
     if (strict) throw new RangeError(problem);
     this.#context.log('warn', problem);
+  }
+
+  get #externalTopics(): ExternalTopics {
+    this.#usedExternalTopics ??= new ExternalTopics();
+    return this.#usedExternalTopics;
   }
 
   /** Null: no pipeline has this topic at an external broker. */

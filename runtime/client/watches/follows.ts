@@ -74,7 +74,7 @@ export interface FollowOutlet {
 /** Bytes of one commit that may have come in part; a server that exceeds it is given up. */
 const PARTIAL_BYTES_MAX = 64 << 20;
 const REPEATS_MAX = 3;
-const RESPONSE: ReplyShape<FollowResponse> = { decode: readFollowResponse };
+const RESPONSE: ReplyShape<FollowResponse> = { decode: (reader) => readFollowResponse(reader) };
 
 interface Follow {
   readonly id: number;

@@ -37,6 +37,7 @@ import type { ParkedEvent, PipelinesStatus, TopicStatus } from './base/pipeline-
 import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
 import type { TopicSchema } from './base/schemas/topic-schema.ts';
 import type { KeyStates } from './base/state/key-states.ts';
+import { observeFeed } from './base/topics/observe.ts';
 import type { Topic } from './base/topics/topic.ts';
 import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
 import type { ReleaseMode } from './event-path/executor.ts';
@@ -68,8 +69,6 @@ export interface ReleaseOptions extends ParkedSelection {
 /** How long a status waits for a broker or a rebuild. One pipeline's status waits longer, because programs act on it. */
 const MEASURE_MS = { all: 1000, one: 5000 };
 
-type ObserveFeed = typeof import('./base/topics/observe.ts').observeFeed;
-
 /**
  * Starts the pipelines. Resolves when events flow.
  * @throws ConfigError for an unknown step, or options that a plugin's schema rejects
@@ -80,12 +79,9 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   const { directory, origin = 'configuration', catalog = NO_CATALOG, wrapHandler } = options;
   const config = await catalog.withStoredNames(options.config, origin);
   const loader = mainThreadLoader(directory, seams);
-  const [checked, { observeFeed }] = await Promise.all([
-    checkPipelines({ config, loader, origin, directory, seams, wrapHandler }),
-    import('./base/topics/observe.ts'),
-  ]);
+  const checked = await checkPipelines({ config, loader, origin, directory, seams, wrapHandler });
   const admission = admitted(await catalog.check(config, 'start'), origin);
-  const pipelines = new Pipelines({ ...options, config }, seams, loader, observeFeed);
+  const pipelines = new Pipelines({ ...options, config }, seams, loader);
   try {
     await pipelines.open(checked, admission);
   } catch (error) {
@@ -103,10 +99,9 @@ export class Pipelines {
   readonly #lifecycle: Lifecycle;
   readonly #maintenance: Maintenance;
   readonly #options: PipelinesOptions;
-  readonly #observeFeed: ObserveFeed;
 
   /** Use `startPipelines`. @internal */
-  constructor(options: PipelinesOptions, seams: Seams, loader: PluginLoader, observeFeed: ObserveFeed) {
+  constructor(options: PipelinesOptions, seams: Seams, loader: PluginLoader) {
     this.#running = new RunningPipelines(options, seams, loader, (replier, ids, discards) =>
       this.#maintenance.redriveRequests(replier, ids, discards),
     );
@@ -114,7 +109,6 @@ export class Pipelines {
     this.#maintenance = new Maintenance(this.#running, this.#lifecycle, options);
     this.keys = new KeyOperations(this.#running);
     this.#options = options;
-    this.#observeFeed = observeFeed;
   }
 
   /** The running configuration of the pipelines. */
@@ -127,7 +121,7 @@ export class Pipelines {
    * @throws RangeError for an unknown topic
    */
   events(topic: string): Observable<CloudEvent> {
-    return this.#observeFeed(this.#running.services.topics.named(topic).feed);
+    return observeFeed(this.#running.services.topics.named(topic).feed);
   }
 
   /**

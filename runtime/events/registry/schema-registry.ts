@@ -19,7 +19,7 @@ import {
   versionWith,
   WITH_DELETED,
 } from '../../../core/events/registry/registry-state.ts';
-import { canonicalJson } from '../../../core/events/schemas/schema-facts.ts';
+import { canonicalJson } from '../../../core/kit/json-text.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import type { ParsedSchema } from './formats/parsed-schema.ts';
 import { parseSchema } from './parse-schema.ts';

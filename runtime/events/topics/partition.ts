@@ -10,8 +10,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { stampAppendTime, stampPlace } from '../../../core/events/batch-bytes/batch-header.ts';
 import { NO_SPACE_RULES, type SpaceRules } from '../../../core/events/disk/disk-level.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
+import { fetchRecords, listOffsets } from '../../../core/events/kafka/messages/partitions.ts';
 import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import { type Loss, Losses } from '../../../core/events/records/loss.ts';
 import { OffsetJumps } from '../../../core/events/records/offset-jumps.ts';
@@ -602,7 +602,7 @@ export class Partition {
     const partitions = [{ partition: this.index, fetchOffset, partitionMaxBytes: bytesMax }];
     const topics = [{ topic: this.topic, partitions }];
     const request = { maxWaitMs: 0, minBytes: 0, maxBytes: bytesMax, isolationLevel: READ_COMMITTED, topics };
-    const response = await link.request(apis.fetch, request);
+    const response = await link.request(fetchRecords, request);
     const answer = response.responses[0]?.partitions[0];
     if (answer === undefined) throw new OwnerGoneError(link.replica);
     return answer;
@@ -620,7 +620,7 @@ export class Partition {
   /** Looks up an offset among committed events. @returns -1 if no event matches */
   async #listOffset(link: OwnerLink, timestamp: number, isolationLevel = READ_COMMITTED): Promise<number> {
     const topics = [{ name: this.topic, partitions: [{ partitionIndex: this.index, timestamp }] }];
-    const answer = await link.request(apis.listOffsets, { replicaId: -1, isolationLevel, topics });
+    const answer = await link.request(listOffsets, { replicaId: -1, isolationLevel, topics });
     const { errorCode = 0, offset = -1 } = answer.topics[0]?.partitions[0] ?? {};
     this.#checkLeads(link, errorCode);
     return offset;

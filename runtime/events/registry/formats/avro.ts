@@ -3,8 +3,7 @@
  * Source: Apache Avro 1.12 specification, "Schema Resolution".
  */
 
-import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
-import { parseJsonConfig } from '../../../../core/kit/json-text.ts';
+import { canonicalJson, parseJsonConfig } from '../../../../core/kit/json-text.ts';
 import { asJavaPrints, unescapeNames } from './avro-names.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
 import { fromAvro, toAvro } from './avro-values.ts';

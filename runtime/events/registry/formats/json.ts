@@ -5,8 +5,7 @@
 
 import { refusals } from '../../../../core/events/schemas/schema-compatibility.ts';
 import { isKeywords, type JsonSchema } from '../../../../core/events/schemas/schema-document.ts';
-import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
-import { parseJson } from '../../../../core/kit/json-text.ts';
+import { canonicalJson, parseJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
 import { type CompiledSchema, compileJsonSchema } from './json-validation.ts';

@@ -8,7 +8,7 @@ import protobuf from 'protobufjs';
 import protojson from 'protobufjs/ext/protojson.js';
 import { readMessagePath, writeMessagePath } from '../../../../core/events/registry/wire-format.ts';
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
-import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
+import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 import { messagesIn, protobufProblems, withNested } from './protobuf-compatibility.ts';

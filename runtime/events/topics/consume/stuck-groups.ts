@@ -51,9 +51,6 @@ interface Group {
   readonly notes: Map<number, Note>;
 }
 
-/** A member that gets a failed event again settles it or reports it within this time. Otherwise the event has gone elsewhere. */
-const QUIET_MS = 2 * STALL_MS;
-
 export class StuckGroups {
   readonly #groups = new Map<string, Group>();
   readonly #nowMs: () => number;
@@ -122,7 +119,9 @@ export class StuckGroups {
   #stillHolds({ member, delivery, error, notedMs }: Note, { members }: Group): boolean {
     if (members.has(member) && member.isOut(delivery)) return true;
     if (error === undefined) return false;
-    return [...members.values()].every((joinedMs) => this.#nowMs() - Math.max(joinedMs, notedMs) < QUIET_MS);
+    // A member that gets a failed event again settles it or reports it within this time. Otherwise the event has gone elsewhere.
+    const quietMs = 2 * STALL_MS;
+    return [...members.values()].every((joinedMs) => this.#nowMs() - Math.max(joinedMs, notedMs) < quietMs);
   }
 }
 

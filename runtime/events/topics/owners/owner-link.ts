@@ -9,9 +9,10 @@
 import { setImmediate } from 'node:timers';
 import type { SpaceRules } from '../../../../core/events/disk/disk-level.ts';
 import type { Api } from '../../../../core/events/kafka/api.ts';
-import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { decodeResponse, encodeRequestParts } from '../../../../core/events/kafka/frames.ts';
+import { fetchRecords, listOffsets, produce } from '../../../../core/events/kafka/messages/partitions.ts';
+import { writeTxnMarkers } from '../../../../core/events/kafka/messages/transactions.ts';
 import type { Loss } from '../../../../core/events/records/loss.ts';
 import type { OffsetRange } from '../../../../core/events/records/offset-ranges.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
@@ -33,10 +34,10 @@ import { JoinedRequests } from './joined-requests.ts';
 
 /** The versions of requests to the owner: the last ones with names of topics in place of ids. */
 const VERSIONS = new Map([
-  [apis.produce.key, 9],
-  [apis.fetch.key, 12],
-  [apis.listOffsets.key, 7],
-  [apis.writeTxnMarkers.key, 1],
+  [produce.key, 9],
+  [fetchRecords.key, 12],
+  [listOffsets.key, 7],
+  [writeTxnMarkers.key, 1],
 ]);
 
 /** The owner's response for one batch. */
@@ -260,7 +261,7 @@ export class OwnerLink {
 
   async #produce(name: string, partitionData: readonly PartitionBatch[]): Promise<readonly ProduceAnswer[]> {
     const topicData = [{ name, partitionData }];
-    const { responses } = await this.request(apis.produce, { acks: -1, timeoutMs: 0, topicData });
+    const { responses } = await this.request(produce, { acks: -1, timeoutMs: 0, topicData });
     return responses[0]?.partitionResponses ?? [];
   }
 
@@ -269,7 +270,7 @@ export class OwnerLink {
       const topics = [{ name, partitionIndexes: [index] }];
       return { producerId, producerEpoch, transactionResult: isCommit, topics, coordinatorEpoch: 0 };
     });
-    const answer = await this.request(apis.writeTxnMarkers, { markers });
+    const answer = await this.request(writeTxnMarkers, { markers });
     return answer.markers.map(({ topics }) => topics[0]?.partitions[0]?.errorCode ?? 0);
   }
 

@@ -24,7 +24,7 @@ interface Backlog {
 
 export class KeyGate {
   /** What the store knows of erases, also of those by other or earlier processes. */
-  readonly marks = new EraseMarks(erasedKeyHash);
+  readonly marks = new EraseMarks((text) => erasedKeyHash(text));
   #closed: { readonly keys: KeyMatcher; readonly opened: Promise<void>; open(): void } | null = null;
   readonly #passing = new Set<Promise<void>>();
   #backlogs: readonly Backlog[] = [];

@@ -64,15 +64,13 @@ export class TaskRequests {
   #onLooked: (() => void)[] = [];
   #isCatchingUp = false;
   #watches: HandlerWatches | null = null;
-  readonly #old: OldRequests;
+  #old: OldRequests | undefined;
   readonly #lost: LostRequests;
-  readonly #held: HeldRequests;
+  #held: HeldRequests | undefined;
 
   constructor(options: TaskRequestsOptions) {
     this.#options = options;
-    this.#old = new OldRequests(options);
     this.#lost = new LostRequests(options);
-    this.#held = new HeldRequests({ ...options, lookFor: (taskId) => this.lookFor(taskId) });
     const stop = options.intake.store.listen({ onRecord: (record) => this.#onRecord(record) });
     const close = (): void => {
       stop();
@@ -84,7 +82,7 @@ export class TaskRequests {
   /** Why requests may never get their replies, or null. */
   get problem(): string | null {
     const missing = this.#awaited.find((name) => this.#repliersNamed(name).length === 0);
-    if (missing === undefined) return this.#old.problem;
+    if (missing === undefined) return this.#old?.problem ?? null;
     return `requests wait for the removed pipeline ${missing}: add it again, or run "threadkeeper events forget"`;
   }
 
@@ -100,6 +98,11 @@ export class TaskRequests {
       }
     });
     Object.assign(result, { tasks, events });
+  }
+
+  #heldRequests(): HeldRequests {
+    this.#held ??= new HeldRequests({ ...this.#options, lookFor: (taskId) => this.lookFor(taskId) });
+    return this.#held;
   }
 
   #send(change: TaskChange, events: EmittedEvent[]): TaskChange {
@@ -174,7 +177,10 @@ export class TaskRequests {
   #follow(awaited: readonly string[]): void {
     const { peers, seams, signal } = this.#options;
     for (const name of awaited) for (const { replies } of this.#repliersNamed(name)) replies.follow();
-    if (awaited.length > 0) this.#old.watch();
+    if (awaited.length > 0) {
+      this.#old ??= new OldRequests(this.#options);
+      this.#old.watch();
+    }
     if (awaited.length === 0 || this.#watches !== null || peers.watch === null || signal.aborted) return;
     this.#watches = new HandlerWatches(peers.watch, seams);
     this.#watches.watch(FORGOTTEN_PATH).subscribe((znode) => {
@@ -216,9 +222,9 @@ export class TaskRequests {
         const reply = found.find(({ error }) => error?.letterId === undefined);
         if (reply) tasks.attempts.conclude(task, afterReply(task, reply));
         else if (otherwise === 'timeout') tasks.attempts.conclude(task, afterTimeout(task));
-        else if (found[0]) this.#held.onLetter(task, found[0]);
+        else if (found[0]) this.#heldRequests().onLetter(task, found[0]);
       }
-      this.#held.onLooked(taskId);
+      this.#held?.onLooked(taskId);
       this.#looks.delete(taskId);
     }
   }

@@ -41,7 +41,8 @@ export class Lifecycle {
     const schemas = await schemasOf({ schemas: config.schemas, directory, origin, services });
     await hooks.run('init', info);
     this.#running.checked = checked;
-    const endUnusedPools = startPoolsEarly(checked.pipelines.flatMap(({ handler }) => handler?.pool ?? []));
+    const pools = checked.pipelines.flatMap(({ handler }) => handler?.pool ?? []);
+    const endUnusedPools = pools.some(({ threads }) => threads > 0) ? startPoolsEarly(pools) : null;
     try {
       await services.pauses.load();
       await openTopics(checked, services);
@@ -51,7 +52,7 @@ export class Lifecycle {
         this.#running.byName.set(made.name, made);
       }
     } finally {
-      await endUnusedPools();
+      await endUnusedPools?.();
     }
     // If a handler could not be loaded, events would use up their attempts.
     await Promise.all(this.#running.all().map((pipeline) => pipeline.stages.sink?.ready()));

@@ -63,6 +63,23 @@ t('an imported name is read only where it is used, also if it is exported again'
   assert.equal(exports.use(), [{ a: 1 }, 5, { 1: 2 }, 1, 'undefined', 'undefined', 'undefined', 2]);
 });
 
+t('a rarely used part of Node.js is loaded where it is used', () => {
+  const source = `import https from 'node:https'; import { Gzip } from 'node:zlib';
+    export const use = () => [https.Gzip, new Gzip(2).length];`;
+  const loaded = new Set<string>();
+  const { use } = runInThisContext(toModuleFunction('m.js', source).text ?? '')(
+    (name: string) => loaded.add(name) && { Gzip: Array },
+  );
+  assert.is(loaded.size, 0);
+  assert.equal(
+    [use(), [...loaded]],
+    [
+      [Array, 2],
+      ['node:https', 'node:zlib'],
+    ],
+  );
+});
+
 t('a variable hides an import of the same name', () => {
   for (const inner of [
     'const a = 2; return a',

@@ -1,5 +1,6 @@
 import {
   type DirectoryFact,
+  judgeCache,
   judgeClock,
   judgeDirectory,
   judgeFiles,
@@ -58,6 +59,14 @@ t('a directory needs to be usable, with free space, on a fast disk', () => {
   assert.is(judgeDirectory({ ...GOOD, freeBytes: GIB }).level, 'warn');
   assert.is(judgeDirectory({ ...GOOD, syncMs: 50 }).level, 'warn');
   assert.is(judgeDirectory({ ...GOOD, freeBytes: null, syncMs: null }).level, 'ok');
+});
+
+t('a missing code cache is a warning only if no start can fill it', () => {
+  assert.is(judgeCache({ isFilled: true, isWritable: false }).level, 'ok');
+  assert.is(judgeCache({ isFilled: false, isWritable: true }).level, 'ok');
+  const { level, advice } = judgeCache({ isFilled: false, isWritable: false });
+  assert.is(level, 'warn');
+  assert.match(advice ?? '', 'threadkeeper warm-cache');
 });
 
 t.run();
