@@ -59,7 +59,7 @@ async function countIn(runtime: Runtime, topic: string, text: string): Promise<n
   return count;
 }
 
-/** One event for each partition. From the second time on, they share a sync of the journal. */
+/** One event for each partition. They share a sync of the journal. */
 function eventStep(type: string): Step {
   const events = ['a', 'd'].map((partitionkey) => ({ type, partitionkey }));
   return {

@@ -7,7 +7,7 @@
  *
  * A power cut keeps only what was synced, and a name is synced through its parent. So create folders with `makeDirectory`,
  * and whole files with `replaceFile` or `placeFile`. Any other file is a log that syncs itself, or one that a start can do
- * without.
+ * without. Only such files belong in a folder from `makeUnsyncedDirectory`.
  */
 
 import fs from 'node:fs';
@@ -55,6 +55,8 @@ export interface FileSystem {
    * @param permissions  of the last one, if it is new
    */
   makeDirectory(path: string, permissions?: number): void;
+  /** The same without syncs: for a directory that a start can do without, or whose parents the caller syncs later. */
+  makeUnsyncedDirectory(path: string): void;
 }
 
 const INLINE_BELOW_MS = 1;
@@ -157,6 +159,7 @@ export const nodeFileSystem: FileSystem = {
   },
   exists: (path) => fs.existsSync(path),
   makeDirectory,
+  makeUnsyncedDirectory,
 };
 
 /** A parent that we may not read, or whose file system has no syncs, as on a read-only image. */
@@ -183,13 +186,20 @@ export function guardRoots(paths: readonly string[]): () => void {
 function makeDirectory(path: string, permissions?: number): void {
   const parent = dirname(path);
   if (parent === path) return;
-  if (!fs.existsSync(path)) makeParent(parent);
+  if (!fs.existsSync(path)) makeParent(parent, makeDirectory);
   makeSubdirectory(path, permissions);
 }
 
-function makeParent(path: string): void {
+function makeUnsyncedDirectory(path: string): void {
+  const parent = dirname(path);
+  if (parent === path || fs.existsSync(path)) return;
+  makeParent(parent, makeUnsyncedDirectory);
+  unless(['EEXIST'], () => fs.mkdirSync(path));
+}
+
+function makeParent(path: string, make: (path: string) => void): void {
   const isGuarded = [...guardedRoots].flat().includes(resolve(path));
-  if (!isGuarded) makeDirectory(path);
+  if (!isGuarded) make(path);
   else if (!hasLockFile(path))
     throw Object.assign(new Error(`data directory ${path} or its lock was deleted`), {
       code: 'ENOENT',
@@ -200,7 +210,12 @@ function makeParent(path: string): void {
 /** Like `makeDirectory`, but fails if the parent is missing. */
 export function makeSubdirectory(path: string, permissions?: number): void {
   if (!fs.existsSync(path)) unless(['EEXIST'], () => fs.mkdirSync(path, permissions));
-  unless(UNSYNCABLE, () => nodeFileSystem.syncDirectorySync(dirname(path)));
+  syncParent(nodeFileSystem, dirname(path));
+}
+
+/** Makes the names of the directories in this one durable. */
+export function syncParent(fileSystem: FileSystem, parent: string): void {
+  unless(UNSYNCABLE, () => fileSystem.syncDirectorySync(parent));
 }
 
 function unless(harmless: readonly string[], call: () => void): void {

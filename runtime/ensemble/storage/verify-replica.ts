@@ -83,5 +83,6 @@ function withoutWrites(files: FileSystem): FileSystem {
     rename: nothing,
     remove: nothing,
     makeDirectory: nothing,
+    makeUnsyncedDirectory: nothing,
   };
 }

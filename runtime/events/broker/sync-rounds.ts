@@ -5,7 +5,7 @@
  */
 
 import { asError } from '../../../core/kit/errors.ts';
-import type { PartitionLog } from '../storage/partition/partition-log.ts';
+import { PartitionLog } from '../storage/partition/partition-log.ts';
 import type { Journal, JournaledPartition, Piece } from './journal.ts';
 
 /** The part of a partition that its syncs need. */
@@ -65,6 +65,7 @@ export class SyncRounds {
   /** Never rejects. @returns the errors of those that failed */
   async #sync(round: readonly SyncedPartition[]): Promise<ReadonlyMap<PartitionLog, Error>> {
     const failures = new Map<PartitionLog, Error>();
+    if (round.length > 1) PartitionLog.syncNames(round);
     const pieces = this.#journal?.choose(round) ?? [];
     const inJournal = new Set(pieces.map(({ log }) => log));
     const where = round.length > 1 ? 'pool' : undefined;

@@ -277,7 +277,7 @@ export class SqliteEngine implements Engine {
     if (this.#isObsolete) removeFile(this.#path);
     this.#isObsolete = false;
     const isNew = !existsSync(this.#path);
-    if (isNew) nodeFileSystem.makeDirectory(dirname(this.#path));
+    if (isNew) nodeFileSystem.makeUnsyncedDirectory(dirname(this.#path));
     const statements = this.#attach(
       this.#path,
       `PRAGMA store.synchronous = OFF; ${isNew ? 'PRAGMA store.auto_vacuum = INCREMENTAL;' : ''} PRAGMA store.journal_mode = WAL;

@@ -7,10 +7,12 @@
  * began. After a failed one, it is unknown what is on the disk, so every later call fails too (the kernel may have dropped the
  * pages, and would report success next time).
  * Batches are also durable once the owner's journal has them (broker/journal.ts). The next sync of the segment covers them again.
+ * The journal has only bytes, so the names of a new segment and of its folders are synced before it.
  */
 
+import { dirname } from 'node:path';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import type { FileSystem, SyncCallback } from '../../../ensemble/storage/file-system.ts';
+import { type FileSystem, type SyncCallback, syncParent } from '../../../ensemble/storage/file-system.ts';
 import { SyncFailedError } from '../segments/errors.ts';
 import type { Segment } from './segment.ts';
 
@@ -18,6 +20,8 @@ export interface GroupSyncOptions {
   readonly files: FileSystem;
   readonly directory: string;
   readonly durableOffset: number;
+  /** The growing segment, if all its bytes are known to be on the disk. */
+  readonly synced: Segment | null;
   /** The present growing segment. */
   readonly growing: () => Segment | null;
   /** A sync has failed, and only the journal has batches that count as durable. Called before anybody gets the error. */
@@ -39,8 +43,9 @@ export class GroupSync {
   readonly #options: GroupSyncOptions;
   #durableOffset: number;
   #syncedOffset: number;
-  /** Where the durable batches end; null before the first sync. */
-  #durableEnd: { readonly segment: Segment; readonly bytes: number } | null = null;
+  /** Where the durable batches end; null if that is unknown. */
+  #durableEnd: { readonly segment: Segment; readonly bytes: number } | null;
+  #hasNewFolders = false;
   /** Changes of the directory so far, and those that are durable. */
   #names = 0;
   #durableNames = 0;
@@ -53,6 +58,7 @@ export class GroupSync {
     this.#options = options;
     this.#durableOffset = options.durableOffset;
     this.#syncedOffset = options.durableOffset;
+    this.#durableEnd = options.synced && { segment: options.synced, bytes: options.synced.bytes };
   }
 
   /** Everything below is on the disk. */
@@ -75,9 +81,32 @@ export class GroupSync {
     return this.#failed;
   }
 
-  /** A file was created or renamed. */
-  touchDirectory(): void {
+  /** The directory was created, and perhaps its parents. */
+  onNewFolders(): void {
+    this.#hasNewFolders = true;
+  }
+
+  /** An empty segment was created. The one before it is sealed. */
+  onNewSegment(segment: Segment): void {
     this.#names += 1;
+    this.#durableEnd = { segment, bytes: 0 };
+  }
+
+  /** Whether a power cut could still take the growing segment's file. */
+  get hasNewNames(): boolean {
+    return this.#names > this.#durableNames;
+  }
+
+  /**
+   * Makes new names durable, so that a journal can take the segment's first batches. The next `sync` reports a failure.
+   * @param shared  see `syncFolders`
+   */
+  syncNames(shared: Set<string>): void {
+    try {
+      this.#syncNames(shared);
+    } catch (error) {
+      this.#fail(error);
+    }
   }
 
   /**
@@ -95,7 +124,7 @@ export class GroupSync {
   unsynced(): UnsyncedPiece | null {
     const end = this.#durableEnd;
     if (end === null || end.segment !== this.#options.growing()) return null;
-    if (this.#failed !== null || this.#names > this.#durableNames) return null;
+    if (this.#failed !== null || this.hasNewNames) return null;
     const { segment, bytes: position } = end;
     const { baseOffset, endOffset, bytes } = segment.facts;
     return bytes === position ? null : { segment, baseOffset, position, size: bytes - position, endOffset };
@@ -109,14 +138,12 @@ export class GroupSync {
 
   /** Like `sync`, but synchronous, for a segment that is about to be sealed. @throws SyncFailedError */
   syncNow(segment: Segment): void {
-    const { files, directory } = this.#options;
     try {
-      if (segment.endOffset > this.#syncedOffset) files.datasyncSync(segment.fd);
-      if (this.#names > this.#durableNames) files.syncDirectorySync(directory);
+      if (segment.endOffset > this.#syncedOffset) this.#options.files.datasyncSync(segment.fd);
+      this.#syncNames();
     } catch (error) {
       throw this.#fail(error);
     }
-    this.#durableNames = this.#names;
     this.#syncedOffset = Math.max(this.#syncedOffset, segment.endOffset);
     this.#options.onSynced(this.#syncedOffset);
     this.#reach(segment, segment.facts);
@@ -146,6 +173,7 @@ export class GroupSync {
         segment.reserve();
         await settled((done) => files.datasync(segment.fd, done, where));
       }
+      this.#syncFolders();
       if (names > this.#durableNames) await settled((done) => files.syncDirectory(directory, done));
     } catch (error) {
       throw this.#fail(error);
@@ -156,6 +184,17 @@ export class GroupSync {
     this.#syncedOffset = Math.max(this.#syncedOffset, end.endOffset);
     this.#options.onSynced(this.#syncedOffset);
     if (segment !== null) this.#reach(segment, end);
+  }
+
+  #syncNames(shared?: Set<string>): void {
+    this.#syncFolders(shared);
+    if (this.hasNewNames) this.#options.files.syncDirectorySync(this.#options.directory);
+    this.#durableNames = this.#names;
+  }
+
+  #syncFolders(shared?: Set<string>): void {
+    if (this.#hasNewFolders) syncFolders(this.#options, shared);
+    this.#hasNewFolders = false;
   }
 
   #reach(segment: Segment, { bytes, endOffset }: { readonly bytes: number; readonly endOffset: number }): void {
@@ -169,6 +208,22 @@ export class GroupSync {
     this.#failed = new SyncFailedError(this.#options.directory, error);
     if (this.#syncedOffset < this.#durableOffset) this.#options.onJournalNeeded(this.#failed);
     return this.#failed;
+  }
+}
+
+/**
+ * Makes the three names in a partition's path `events/<topic>/<partition>` durable.
+ * @param shared  parents that other partitions have synced since this folder was created. It gets those of this call
+ */
+export function syncFolders(
+  { files, directory }: Pick<GroupSyncOptions, 'files' | 'directory'>,
+  shared = new Set<string>(),
+): void {
+  const topic = dirname(directory);
+  const events = dirname(topic);
+  for (const parent of [topic, events, dirname(events)]) {
+    if (!shared.has(parent)) syncParent(files, parent);
+    shared.add(parent);
   }
 }
 

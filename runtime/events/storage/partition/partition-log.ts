@@ -190,6 +190,7 @@ export class PartitionLog {
       files,
       directory,
       durableOffset: found.endOffset,
+      synced: found.isSynced ? found.growing : null,
       growing,
       onJournalNeeded,
       onSynced,
@@ -320,6 +321,16 @@ export class PartitionLog {
     this.#checkOpen();
     if (this.#options.settings.forceSync) await this.#sync.sync(where);
     this.#producers.transactions.settle(this.durableOffset);
+  }
+
+  /** Makes the names of these logs' new segments and folders durable. Their common parents are synced once. Never throws. */
+  static syncNames(partitions: readonly { readonly log: PartitionLog }[]): void {
+    let shared: Set<string> | undefined;
+    for (const { log } of partitions) {
+      if (!log.#sync.hasNewNames) continue;
+      shared ??= new Set();
+      log.#sync.syncNames(shared);
+    }
   }
 
   /** What a journal has to make durable in place of a `sync`; null: it cannot. */
@@ -632,14 +643,14 @@ export class PartitionLog {
     this.#segments.push(segment);
     this.#growing = segment;
     this.#owesSeal = false;
-    this.#sync.touchDirectory();
+    this.#sync.onNewSegment(segment);
     return segment;
   }
 
   #prepareDirectory(): void {
     const { epoch, topicId } = this.#options;
     const { files } = this.#place;
-    if (this.#segments.length === 0) files.files.makeDirectory(files.directory);
+    if (this.#segments.length === 0) this.#makeFolders();
     files.checkFence();
     if (files.readEpochs()?.latest !== epoch) {
       files.writeEpochs(this.#epochs);
@@ -649,6 +660,14 @@ export class PartitionLog {
       if (this.#segments.length === 0) files.replaceSyncedEnd(null);
     }
     files.writeTopic(topicId);
+  }
+
+  #makeFolders(): void {
+    const { files, directory, settings } = this.#options;
+    // No sync follows without `fsync`, and the topic may get that setting later.
+    if (!settings.forceSync) return files.makeDirectory(directory);
+    files.makeUnsyncedDirectory(directory);
+    this.#sync.onNewFolders();
   }
 
   /** Seals the growing segment. It is durable before the checkpoint names it. */

@@ -27,7 +27,7 @@ import { readMarker } from '../../../../core/events/records/transaction-marker.t
 import { writeFully } from '../../../ensemble/storage/file-system.ts';
 import { EpochFencedError } from '../segments/errors.ts';
 import type { FoundBatch } from './batch-scan.ts';
-import { settled } from './group-sync.ts';
+import { settled, syncFolders } from './group-sync.ts';
 import { quietly } from './partition-files.ts';
 import { putAside, type Tail, usedBytesOf } from './put-aside.ts';
 import { type CleanupOffsets, restSegment, sealSegment, writeAborted } from './sealing.ts';
@@ -50,6 +50,8 @@ export interface FoundPartition {
   readonly segments: Segment[];
   /** The last of them, if the owner may continue it. Its file is closed. */
   readonly growing: Segment | null;
+  /** Whether all its bytes are known to be on the disk. An owner without `fsync` closes it without a sync. */
+  readonly isSynced: boolean;
   /** Whether the last one must not grow, but the disk had no room for the files that seal it. */
   readonly owesSeal: boolean;
   readonly cleanup: CleanupOffsets;
@@ -72,6 +74,7 @@ export async function openPartition(takeover: Takeover): Promise<FoundPartition>
     return {
       segments: [],
       growing: null,
+      isSynced: true,
       owesSeal: false,
       cleanup: { ...NO_CLEANUP },
       endOffset: 0,
@@ -113,7 +116,7 @@ class Recovery {
   }
 
   async run(): Promise<Omit<FoundPartition, 'epochs'>> {
-    const { checkpoint, clean, syncedTo } = this.#survey;
+    const { checkpoint, clean, synced, syncedTo } = this.#survey;
     this.#tidy();
     const isRebuilt = !this.#restoreProducers();
     // The file `clean-shutdown` has the checksum of an index that is written again.
@@ -135,6 +138,7 @@ class Recovery {
     return {
       segments: this.#segments,
       growing,
+      isSynced: isUnsettled ? this.#takeover.forceSync : synced?.endOffset === endOffset,
       owesSeal: this.#owesSeal,
       cleanup,
       endOffset,
@@ -303,6 +307,8 @@ class Recovery {
     const { files } = place.files;
     const sealing = { files: place.files, segment, producers: this.#producers };
     const continues = this.#isSameOwner && !this.#mustSeal;
+    // Its owner may have ended before the first sync, which covers the new folders.
+    if (this.#survey.syncedTo === 0) syncFolders(place.files);
     if (files.exists(segment.path)) {
       segment.open();
       try {

@@ -44,7 +44,7 @@ export class WrittenPartitions {
     const folder = this.#folderOf(topic);
     quietly(() => {
       if (files.exists(`${folder}/${partition}`)) return;
-      files.makeDirectory(folder);
+      files.makeUnsyncedDirectory(folder);
       files.close(files.open(`${folder}/${partition}`, 'create'));
     });
   }

@@ -117,6 +117,7 @@ export function filesFromImage(image: FileImage): FileSystem & { image(): FileIm
     list: (path) => [...files.keys()].filter((name) => dirOf(name) === path).map((name) => name.slice(path.length + 1)),
     exists: (path) => files.has(path) || directories.has(path),
     makeDirectory,
+    makeUnsyncedDirectory: makeDirectory,
   };
 }
 

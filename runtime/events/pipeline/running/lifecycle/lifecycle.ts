@@ -16,7 +16,7 @@ import { schemasOf } from '../../base/schemas/schemas.ts';
 import type { Admission } from './catalog-access.ts';
 import { endPipelines } from './end-pipelines.ts';
 import { makePipeline, makeStages, type PipelineServices } from './make-pipeline.ts';
-import { openTopics } from './open-topics.ts';
+import { openStateTopics, openTopics } from './open-topics.ts';
 import type { PauseOptions } from './pauses.ts';
 import type { RunningPipelines } from './running-pipelines.ts';
 
@@ -47,6 +47,7 @@ export class Lifecycle {
       await services.pauses.load();
       await openTopics(checked, services);
       for (const topic of services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
+      await openStateTopics(checked, services);
       for (const pipeline of checked.pipelines) {
         const made = await makePipeline(pipeline, services);
         this.#running.byName.set(made.name, made);

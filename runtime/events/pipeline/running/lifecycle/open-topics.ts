@@ -48,6 +48,18 @@ export async function openTopics(
   return opened;
 }
 
+/**
+ * Opens the state topics of handlers on the event log together. Pipelines are created one at a time, so each would otherwise wait for
+ * syncs of its own. If a topic fails to open, its pipeline tries again, and reports the error under its handler's name.
+ */
+export async function openStateTopics({ pipelines }: CheckedConfig, services: PipelineServices): Promise<void> {
+  const stateful = pipelines.filter(({ config, handler }) => handler?.hasState && config.propagator.use === 'log');
+  for (let at = 0; at < stateful.length; at += OPENED_AT_ONCE) {
+    const some = stateful.slice(at, at + OPENED_AT_ONCE);
+    await Promise.allSettled(some.map((one) => services.openTopic(one, stateTopicOf(one.config.storedName), 'state')));
+  }
+}
+
 /** A pipeline opens its own topics on demand, which is too late to refuse one. */
 async function checkOnBroker({ config }: CheckedPipeline, { topics, closing }: PipelineServices): Promise<void> {
   const { topic, storedName, handling } = config;

@@ -79,7 +79,6 @@ async function publish(topic: TopicLog, count: number, data = ''): Promise<void>
   await topic.publish(events, signal);
 }
 
-/** The first batch of a segment is always synced there. */
 async function journaled(files: FileSystem) {
   const opened = await open({ files });
   for (let round = 0; round < 4; round++) await publish(opened.topic, 8);
@@ -98,11 +97,11 @@ t(
   async () => {
     const { files, synced } = new WatchedDisk();
     const { topic } = await journaled(files);
-    assert.equal(synced, { journal: 6, log: 8 });
+    assert.equal(synced, { journal: 8, log: 0 });
     await publish(topic, 1);
-    assert.equal(synced, { journal: 6, log: 9 });
+    assert.equal(synced, { journal: 8, log: 1 });
     await publish(topic, 8, 'x'.repeat(70_000));
-    assert.equal(synced, { journal: 6, log: 17 });
+    assert.equal(synced, { journal: 8, log: 9 });
   },
 );
 
@@ -112,7 +111,7 @@ t('an end in order syncs the segments, and leaves no journal', async () => {
   assert.ok(files.list(JOURNALS).length > 0);
   await world.log.close();
   await eventually(() => files.list(JOURNALS).length === 0);
-  assert.is(synced.log, 16);
+  assert.is(synced.log, 8);
 });
 
 t('after a power failure the next start replays the journals', async () => {
@@ -125,6 +124,38 @@ t('after a power failure the next start replays the journals', async () => {
   const { topic } = await open({ files, znodes: world.znodes });
   await assertWhole(topic);
   assert.equal(files.list(JOURNALS), []);
+});
+
+for (const fsync of [true, false]) {
+  const what = fsync ? 'share a sync of the journal' : 'are synced in their segments, with what fsync: false has left';
+  t(`the first batches after an opening ${what}`, async () => {
+    const disk = new CrashDisk({ below: (count) => count - 1, chance: () => false });
+    const { files, synced } = new WatchedDisk(disk.files());
+    const { world, topic } = await open({ files });
+    await world.log.openTopic('t', { ...SETTINGS, fsync });
+    await publish(topic, 8);
+    await world.log.openTopic('t', { ...SETTINGS, retentionMs: 3_600_000 });
+    Object.assign(synced, { journal: 0, log: 0 });
+    await publish(topic, 8);
+    assert.equal(synced, fsync ? { journal: 2, log: 0 } : { journal: 0, log: 8 });
+    disk.restart();
+    await world.log.close();
+    await assertWhole((await open({ files: disk.files(), znodes: world.znodes })).topic);
+  });
+}
+
+t('a first batch whose folder cannot be synced is acknowledged only once the next opening has synced it', async () => {
+  const inner = memoryFileSystem();
+  const synced = new Set<string>();
+  let failures = SETTINGS.partitions;
+  const syncDirectorySync = (path: string): void => {
+    if (path === '/events/t' && failures-- > 0) throw systemError('EIO');
+    synced.add(path);
+  };
+  const { topic } = await open({ files: { ...inner, syncDirectorySync } });
+  await publish(topic, 8);
+  for (const parent of ['/events/t', '/events', '/']) assert.ok(synced.has(parent), parent);
+  await assertWhole(topic);
 });
 
 t('a segment whose sync fails gets the acknowledged events back from the journal', async () => {

@@ -1,5 +1,6 @@
 /** What another topic costs, counted: it must not depend on how many there are. */
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
+import { JOURNAL_FOLDER } from '../../../../../core/events/log/journal-record.ts';
 import { TOPIC_DEFAULTS } from '../../../../../core/events/topics/topic-settings.ts';
 import { MapZnodes } from '../../../../../runtime/app/testing.ts';
 import type { FileSystem } from '../../../../../runtime/ensemble/storage/file-system.ts';
@@ -93,6 +94,8 @@ topics('a restart leaves the files as they are, with events and without', async 
   const opened = await openAll(log, 20);
   await Promise.all(opened.map((topic) => topic.publish([EVENT], signal)));
   await log.close();
+  // The owners close after their links, and remove their journals last.
+  await eventually(() => kept.list(`/events/${JOURNAL_FOLDER}`).length === 0);
   for (let restart = 0; restart < 2; restart += 1) {
     const { files, calls } = counted(kept);
     world = new EventLogWorld({ files, directory: '/events', znodes });

@@ -68,7 +68,12 @@ t(
     const open = new Set<number>();
     const { world, topic } = await begin({
       ...files,
-      open: (path, mode) => [...open.add(files.open(path, mode))].at(-1) ?? -1,
+      open: (path, mode) => {
+        const fd = files.open(path, mode);
+        // The owner's journal belongs to no partition, and stays open.
+        if (path.startsWith('/events/t/')) open.add(fd);
+        return fd;
+      },
       close: (fd) => {
         open.delete(fd);
         files.close(fd);
