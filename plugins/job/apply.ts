@@ -6,7 +6,7 @@
 import { RequestError } from '../../core/hooks/index.ts';
 import { type Conditions, isLater } from '../runs/commands.ts';
 import { isSameChild } from '../runs/owner.ts';
-import { CANCEL_ACTIONS, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
+import { CANCEL_ACTIONS, discardTask, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
 import { proceed } from './proceed.ts';
@@ -69,9 +69,12 @@ function onCancel(turn: Turn, job: Job, cancel: CancelInput): void {
   if (!isMeantFor(cancel, job, turn.record.next)) return;
   cancelNext(turn, cancel);
   if (isLater(job.start, cancel)) return;
-  if (cancel.conditions.keepRunning && turn.stage === 'running') return;
+  const { keepRunning, wasRunning } = cancel.conditions;
+  if (keepRunning && (wasRunning || turn.stage === 'running')) return;
   const action = rowFor(turn, job).cancel;
   if (action === null) return;
+  const idleStage = action === 'cancel' ? idleStageOf(job, cancel) : undefined;
+  if (idleStage !== undefined) discardTask(turn, job, idleStage);
   CANCEL_ACTIONS[action](turn, job, cancel.why);
   turn.hasActed = true;
 }
@@ -105,8 +108,13 @@ function hasStatus({ phase }: Job, { status }: Conditions): boolean {
 }
 
 /** Whether `apply` needs the stage of the job's task for this input. */
-export function needsStage(record: JobRecord | undefined, { type }: Input): boolean {
-  if (type !== 'start' && type !== 'cancel') return false;
+export function needsStage(record: JobRecord | undefined, input: Input): boolean {
+  if (input.type !== 'start' && input.type !== 'cancel') return false;
   const job = record?.job;
-  return job?.task !== undefined && !isEnd(job.phase);
+  if (job?.task === undefined || isEnd(job.phase)) return false;
+  return input.type === 'start' || idleStageOf(job, input) === undefined;
+}
+
+function idleStageOf({ phase, task }: Job, { conditions }: CancelInput): Conditions['idleStage'] {
+  return phase === 'queued' && task !== undefined ? conditions.idleStage : undefined;
 }

@@ -13,7 +13,7 @@ import type {
   Timer,
   TypedResult,
 } from '../../core/hooks/index.ts';
-import { skipped } from '../runs/attempts.ts';
+import { type Backoffs, END_BACKOFF, skipped } from '../runs/attempts.ts';
 import { withAsker } from '../runs/callers.ts';
 import { COMMANDS, commandOfTimer, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
@@ -45,7 +45,11 @@ const ABORT_WAIT_MS = 5000;
 /** How many entries `#changes` keeps. An entry is needed only until its commit, so the latest ones are enough. */
 const CHANGES_MAX = 1000;
 
-type Call = Handling & KeyAccess & Watched & Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
+type Call = Handling &
+  KeyAccess &
+  Watched &
+  Backoffs &
+  Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
 type Result = TypedResult | Promise<TypedResult>;
 /** Adds what only one kind of call needs, such as a command's reply. */
 type AddToTurn = (turn: Turn) => void;
@@ -90,9 +94,20 @@ export class JobHandler {
     const command = commandOf(call);
     if (command === null) return this.#onOtherEvent(event, call);
     if (isOwned(event)) return this.#onParent(call, command);
+    if (command.type === 'retry' && command.conditions.endsBackoff) return this.#retryNow(call, command);
     return this.#apply(call, command, ({ replies, hasActed = false }) => {
       if (isCommand(event)) replies.push({ to: call.replyLater(), reply: hasActed });
       else if (!hasActed) this.#ignore(event, call);
+    });
+  }
+
+  /** A backoff belongs to the job's task, so the job's phase stays as it is. */
+  async #retryNow(call: Call, retry: Input): Promise<TypedResult> {
+    const isInBackoff = await call.isInBackoff?.(TASKS.run);
+    return await this.#apply(call, retry, ({ record, tasks, replies, hasActed = false }) => {
+      const endsBackoff = isInBackoff === true && record.job?.phase === 'queued' && !(TASKS.run in tasks);
+      if (endsBackoff) tasks[TASKS.run] = END_BACKOFF;
+      replies.push({ to: call.replyLater(), reply: hasActed || endsBackoff });
     });
   }
 

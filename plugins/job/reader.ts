@@ -10,7 +10,7 @@ import { apply } from './apply.ts';
 import { commandOf, startOf } from './inputs.ts';
 import { loadViewed } from './load.ts';
 import { takes } from './phases.ts';
-import { type JobRecord, labelsOf, taskNameOf } from './record.ts';
+import { type JobRecord, labelsOf, TASKS, taskNameOf } from './record.ts';
 import { latestRun, startsOf } from './repeats.ts';
 import { outcomeOf } from './replies.ts';
 import type { Rules } from './turn.ts';
@@ -28,6 +28,11 @@ export function readerOf(rules: Rules): RunReader {
     },
     outcomeOf: (key, wanted) => committedOutcome(committedRecord(rules, key), wanted),
     startsOf: (key) => startsOf(loadViewed(key).record ?? {}),
+    idleStageOf(key) {
+      const stage = key.stageOf(TASKS.run);
+      const hasFailed = stage === 'begun' && key.task(TASKS.run)?.lastFailure !== undefined;
+      return stage === 'running' || hasFailed ? undefined : stage;
+    },
     listed(key) {
       const record = committedRecord(rules, key);
       if (record === undefined) return undefined;

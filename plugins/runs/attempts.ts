@@ -19,6 +19,17 @@ export const SKIPPED = 'step-skipped';
 /** A task's error loses its class on the way to `onTask`. So this code marks an error that the user's code has declared final. */
 export const DECLARED = 'step-declared';
 
+/** What the runtime adds to the call for a retry. */
+export interface Backoffs {
+  isInBackoff?(task: string): Promise<boolean>;
+}
+
+/** The setting that lets a task in a backoff run now. The task stays the same, with its attempts and its checkpoint. */
+export const END_BACKOFF: TaskSetting<never> & { readonly endBackoff: true } = { endBackoff: true };
+
+/** The setting that removes a waiting task. Unlike an abort, it needs no second commit for an outcome. */
+export const DISCARD: TaskSetting<never> & { readonly discard: true } = { discard: true };
+
 export function marked(error: unknown): unknown {
   const { retryable, stack } = propertiesOf(error);
   if (retryable !== false || !isFinal(error)) return error;

@@ -3,7 +3,7 @@
 import type { CloudEvent, Delivery, LabelSettings, Timer } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 import { isOwned } from './owner.ts';
-import type { ErrorRecord, WorkflowRun } from './run-state.ts';
+import type { ErrorRecord } from './run-state.ts';
 
 /** The types of the events that `runsOf` sends. */
 export const COMMANDS = {
@@ -14,7 +14,7 @@ export const COMMANDS = {
 
 /** The data of a cancel or a retry. */
 export interface Conditions {
-  readonly status?: WorkflowRun['status'] | undefined;
+  readonly status?: string | undefined;
   readonly keepRunning?: boolean | undefined;
   /** A cancel acts only on a run with a pending step that has this label, without its number. */
   readonly step?: string | undefined;
@@ -24,6 +24,14 @@ export interface Conditions {
   readonly version?: number | undefined;
   /** The partitions' end offsets when a selection began. Runs that were started after them are not cancelled. */
   readonly ends?: Readonly<Record<string, number>> | undefined;
+  /** The command of a decision has no offset. This takes its place: no start that the run has handled is beyond it. */
+  readonly readTo?: number | undefined;
+  /** From a decision: the stage of a job's task that is not running, and has had no failure. The cancel bars it, so that stays true. */
+  readonly idleStage?: 'waiting' | 'begun' | undefined;
+  /** From a decision: the job was running when that was made, and has been interrupted since. */
+  readonly wasRunning?: true | undefined;
+  /** A retry also ends the backoff after a failed attempt. */
+  readonly endsBackoff?: boolean | undefined;
 }
 
 export type Command = Cancel | { readonly type: 'retry'; readonly conditions: Conditions };
@@ -111,7 +119,11 @@ export function isLater(
   { at, conditions }: Cancel,
 ): boolean {
   const offset = start?.offset ?? -1;
-  return at !== undefined && offset >= (conditions.ends?.[at.partition] ?? Infinity) && offset < at.offset;
+  return (
+    at !== undefined &&
+    offset >= (conditions.ends?.[at.partition] ?? Infinity) &&
+    offset < (conditions.readTo ?? at.offset)
+  );
 }
 
 export function cancelText(type?: string): string {

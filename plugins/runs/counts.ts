@@ -1,19 +1,7 @@
 /** What the labels and the status tell of the phases of runs. A handle and the web page both ask here, so they agree. */
 
 import type { RunsRuntime } from './run-queries.ts';
-import type { RunCounts, RunPhase } from './run-state.ts';
-
-/** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
-export const LABELS_OF_PHASE = {
-  waiting: { status: 'running' },
-  delayed: { status: 'running' },
-  running: { status: 'running' },
-  suspended: { status: 'running' },
-  held: { problem: true },
-  done: { status: 'done' },
-  failed: { status: 'failed' },
-  cancelled: { status: 'cancelled' },
-} as const satisfies Record<RunPhase, object>;
+import type { RunCounts } from './run-state.ts';
 
 /** Counts from the pipeline's status and its labels, and reads no runs. */
 export async function countWork(

@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
-import { COMMANDS, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
+import { COMMANDS, type Conditions, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
 import { identityOf, type StartId, startIdOf } from './ids.ts';
 import { DROP_REASONS, findStart, type KeyStarts } from './known-starts.ts';
@@ -12,6 +12,15 @@ import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
 import { positionOf, type RunPosition } from './position.ts';
 import { type RunActions, type RunRow, rowOf } from './run-row.ts';
 import { hasEnded, idOf, type RunChange, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
+import {
+  conditionsOf,
+  type DecidedSelection,
+  hasLabels,
+  hasPosition,
+  isInTime,
+  needsPosition,
+  withPhaseAt,
+} from './selected.ts';
 
 /** A run by its number, or by a start that has led to it. With neither, it is the run of the key's latest start. */
 export interface WantedRun {
@@ -32,6 +41,7 @@ export interface RunReader {
   endDependsOn?(key: CurrentKey, run: number): Reading['dependsOn'];
   /** The starts that the key has handled. */
   startsOf(key: CurrentKey): KeyStarts;
+  idleStageOf?(key: CurrentKey): Conditions['idleStage'];
   /** The version that the hold of the key's run advises for a retry. */
   retryVersionOf?(key: CurrentKey): number | undefined;
   /** From what is committed. Undefined if the key's state is not a run. */
@@ -47,6 +57,7 @@ export interface Listing {
 export type RunQuery =
   | { readonly type: 'run' | 'phase' | 'position' | 'listing' | 'cancel' }
   | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
+  | { readonly type: 'selected'; readonly decision: DecidedSelection }
   | { readonly type: 'changes'; readonly since?: Progress };
 
 /** The response to the query `result`. Pass `wanted` again to wait for the same run. */
@@ -89,6 +100,8 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
       return { value: positionOf(reader.current(key, eventsOf(key)), reader.retryVersionOf?.(key)) };
     case 'listing':
       return { value: listingOf(reader, key) };
+    case 'selected':
+      return { value: selectedBy(query.decision, reader, key) };
     case 'result':
       return readResult(reader, key, query.wanted);
     case 'cancel': {
@@ -103,6 +116,24 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
     default:
       throw new RangeError(`a job or a workflow has no query ${JSON.stringify(propertiesOf(query).type)}`);
   }
+}
+
+/** Returns the data of the run's command, or undefined if the run is not selected. Most selections need only its labels. */
+function selectedBy(decision: DecidedSelection, reader: RunReader, key: CurrentKey): Conditions | undefined {
+  const { command, filter, atMs, hasMoved } = decision;
+  const { labels } = key;
+  const events = eventsOf(key);
+  const run = events.length > 0 || needsPosition(filter) ? reader.current(key, events) : undefined;
+  const status = run?.status ?? labels.status;
+  if (!hasLabels(decision, status, labels.problem !== undefined)) return undefined;
+  const startedMs = run?.startedAtMs ?? (Date.parse(labels.started ?? '') || -1);
+  if (!isInTime(filter, startedMs) || (hasMoved && startedMs > atMs)) return undefined;
+  if (needsPosition(filter)) {
+    const position = positionOf(run && withPhaseAt(atMs, run), reader.retryVersionOf?.(key));
+    if (position === undefined || !hasPosition(filter, key.key, position)) return undefined;
+  }
+  const idleStage = command === 'cancel' && events.length === 0 ? reader.idleStageOf?.(key) : undefined;
+  return Object.assign(conditionsOf(filter, status), { idleStage });
 }
 
 function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {

@@ -33,6 +33,7 @@ import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
+import { cancelledStatuses } from './selected.ts';
 import { commandAll, phaseOf, select } from './selections.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
@@ -217,8 +218,7 @@ export class Runs<Data = unknown, Result = unknown> {
     if (typeof which !== 'string') {
       checkSelection('cancel', withoutUndo(which), ['keepRunning', 'undo']);
       checkPrefix('cancel', which);
-      // A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs.
-      const usual = ['held', 'running', ...(this.#definition.runs?.isJob ? [] : ['failed'])];
+      const usual = cancelledStatuses(this.#definition.runs?.isJob);
       return await commandAll(this.#queries, COMMANDS.cancel, { ...which, ...options }, usual);
     }
     const to = { pipeline: this.#pipeline };
@@ -232,7 +232,8 @@ export class Runs<Data = unknown, Result = unknown> {
   }
 
   /**
-   * Continues held runs and failed jobs, as `retryRun` does.
+   * Continues held runs and failed jobs, as `retryRun` does. With a key, or a job's `{ phase: 'delayed' }`, it also ends the backoff
+   * after a failed attempt.
    * @returns how many
    * @throws RangeError if you name a key that has nothing to retry
    */
@@ -247,14 +248,16 @@ export class Runs<Data = unknown, Result = unknown> {
       checkPrefix('retry', which);
       // A run with the wrong version is held only once it continues. Running ones come first, because a retry makes more of them.
       const usual = version === undefined ? ['failed', 'held'] : ['running', 'held'];
-      return await commandAll(this.#queries, COMMANDS.retry, { ...which, version }, usual);
+      const endsBackoff = this.#definition.runs?.isJob && which.phase === 'delayed';
+      return await commandAll(this.#queries, COMMANDS.retry, { ...which, version, endsBackoff }, usual);
     }
-    if (await this.#queries.request(which, COMMANDS.retry, { version })) return 1;
+    if (await this.#queries.request(which, COMMANDS.retry, { version, endsBackoff: version === undefined })) return 1;
     const run = await this.get(which);
     const name = this.#queries.nameOf(which);
     if (run === undefined) throw new RangeError(`${name} has no run`);
     if (isShownRefusal(run)) throw new RangeError(`${name} ${REDRIVE_ADVICE}`);
-    const other = version === undefined ? '' : ', or give an open run another version that its steps fit';
+    const other =
+      version === undefined ? ', or end a backoff' : ', or give an open run another version that its steps fit';
     throw new RangeError(`${name} is ${run.status}: you can only retry a held run or a failed job${other}`);
   }
 

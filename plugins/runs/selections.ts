@@ -1,11 +1,15 @@
-/** Finds the runs that a selection matches, and sends each of them a cancel or a retry. */
+/**
+ * Lists, cancels and retries the runs that a selection matches. The worker stores a cancel or a retry as one decision (E470). An older
+ * worker and a hand-written runtime cannot, so they get a request for each run.
+ */
 
 import type { CancelOptions, RetryRunOptions, RunSelection } from './arguments.ts';
 import { within } from './await-result.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
-import { LABELS_OF_PHASE } from './counts.ts';
-import type { RunQueries } from './run-queries.ts';
+import { newId } from './repeatable.ts';
+import { isUnknownCall, type RunQueries, type RunsRuntime } from './run-queries.ts';
 import type { RunPhase, WorkflowRun } from './run-state.ts';
+import { conditionsOf, labelsOf, type Selection } from './selected.ts';
 
 const COMMANDS_AT_ONCE = 200;
 /** Bounds the memory of commands that wait for their responses. */
@@ -13,6 +17,10 @@ const OPEN_BATCHES_MAX = 50;
 /** After this time without a batch's responses, we ask whether it is handled. */
 const RESPONSE_WAIT_MS = 500;
 const COMMAND_TIMEOUT_MS = 3_600_000;
+
+interface Deciding extends RunsRuntime {
+  commandRuns?(pipeline: string, decision: Selection & Record<'id' | 'command', string>): Promise<number>;
+}
 
 type Selected = readonly [key: string, Conditions];
 
@@ -24,11 +32,6 @@ export async function* select(
   for await (const one of queries.runs(shown, { ...range, where: labelsOf({ status, phase }) })) {
     if (phase === undefined || phaseOf(one.run) === phase) yield one;
   }
-}
-
-function labelsOf({ status, phase }: RunSelection): object | undefined {
-  if (status !== undefined) return { status };
-  return phase === undefined ? undefined : LABELS_OF_PHASE[phase];
 }
 
 export function phaseOf({ status, phase }: WorkflowRun): RunPhase {
@@ -45,14 +48,35 @@ export function phaseOf({ status, phase }: WorkflowRun): RunPhase {
 export async function commandAll(
   queries: RunQueries,
   type: string,
-  which: RunSelection & CancelOptions & RetryRunOptions,
+  which: RunSelection & CancelOptions & RetryRunOptions & Pick<Conditions, 'endsBackoff'>,
   usual: readonly string[],
 ): Promise<number> {
-  const { undo, version } = which;
+  const runtime: Deciding = queries.runtime;
+  const command = type === COMMANDS.retry ? 'retry' : 'cancel';
+  const { prefix = '', ...filter } = which;
+  const named = labelsOf(which);
+  const selection = { prefix, filter, where: named ? [named] : usual.map((status) => usualLabels(command, status)) };
+  try {
+    if (runtime.commandRuns) return await runtime.commandRuns(queries.pipeline, { ...selection, command, id: newId() });
+  } catch (error) {
+    if (!isUnknownCall(error)) throw error;
+  }
+  return await commandEach(
+    queries,
+    type,
+    which.phase === undefined ? byLabels(queries, selection) : byPhase(queries, which),
+  );
+}
+
+/** Unless you name their status, runs that have given up on purpose are not retried. */
+function usualLabels(command: 'cancel' | 'retry', status: string): Selection['where'][number] {
+  return command === 'retry' && status !== 'running' ? { status, problem: true } : { status };
+}
+
+async function commandEach(queries: RunQueries, type: string, selected: AsyncIterable<Selected>): Promise<number> {
   const ends = await queries.runtime.catchUp(queries.pipeline);
-  const selected = which.phase === undefined ? byStatus(queries, type, which, usual) : byPhase(queries, which);
   const send = ([key, conditions]: Selected) =>
-    queries.request(key, type, { ...conditions, undo, version, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
+    queries.request(key, type, { ...conditions, ends }, { timeoutMs: COMMAND_TIMEOUT_MS });
   let count = 0;
   // A batch that has failed stays in here, so the next wait throws its error.
   const open = new Set<Promise<void>>();
@@ -86,24 +110,13 @@ async function* inBatches(selected: AsyncIterable<Selected>): AsyncIterable<read
 
 async function* byPhase(queries: RunQueries, which: RunSelection & CancelOptions): AsyncIterable<Selected> {
   const { prefix, status, phase } = which;
-  // A run that was selected as waiting may have begun by the time that its command arrives.
-  const keepRunning = which.keepRunning || (phase !== 'running' && phase !== 'held');
   for await (const { key, run } of select(queries, 'phase', { prefix, status, phase }))
-    yield [key, { status: run.status, keepRunning }];
+    yield [key, conditionsOf(which, run.status)];
 }
 
-async function* byStatus(
-  { runtime, pipeline }: RunQueries,
-  type: string,
-  { prefix, status, keepRunning }: RunSelection & CancelOptions,
-  usual: readonly string[],
-): AsyncIterable<Selected> {
-  // Unless you name their status, runs that have given up on purpose are not retried.
-  const needsProblem = type === COMMANDS.retry && status === undefined;
-  const statuses = status === undefined ? usual : [status];
-  for (const one of statuses) {
-    const where = needsProblem && one !== 'running' ? { status: one, problem: true } : { status: one };
+async function* byLabels({ runtime, pipeline }: RunQueries, selection: Selection): AsyncIterable<Selected> {
+  const { prefix, filter } = selection;
+  for (const where of selection.where)
     for await (const { key } of runtime.states(pipeline, { prefix, where, raw: true }))
-      yield [key, { status, keepRunning }];
-  }
+      yield [key, conditionsOf(filter, where.status)];
 }

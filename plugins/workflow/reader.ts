@@ -1,7 +1,7 @@
 /** What a handle reads of a workflow's key. It cannot call `run`, so it previews only what an unhandled start or cancel is sure to do. */
 
 import type { CloudEvent, CurrentKey, Delivery, Reading } from '../../core/hooks/index.ts';
-import { type Conditions, commandOfEvent, dueAtMsOf, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
+import { type Cancel, commandOfEvent, dueAtMsOf, isLater, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
 import { findStart, isComplete, type KeyStarts } from '../runs/known-starts.ts';
 import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
@@ -92,7 +92,7 @@ function preview(
   if (isStart) return replacesRun(workflow, key, run, event) ? newRun(workflow, key, delivery) : run;
   if (isOwned(event) && !isSameChild(event, run.event)) return run;
   const command = commandOfEvent(delivery, workflow.cancelOn);
-  if (command?.type !== 'cancel' || maySpare(command.conditions, run, key)) return run;
+  if (command?.type !== 'cancel' || maySpare(command, run, key)) return run;
   return cancelled(run, command.why);
 }
 
@@ -101,9 +101,12 @@ function replacesRun({ restart }: Definition, key: CurrentKey, run: WorkflowRun,
   return findStart(startsOf(withHead(key)), start) === undefined;
 }
 
-/** Whether a cancel with these conditions may leave the run alone. */
-function maySpare({ status, step, ends, keepRunning }: Conditions, run: WorkflowRun, key: CurrentKey): boolean {
-  if ((status ?? step ?? ends) !== undefined) return true;
+/** Whether the cancel's conditions may leave the run alone. */
+function maySpare(cancel: Cancel, run: WorkflowRun, key: CurrentKey): boolean {
+  const { status, step, ends, readTo, keepRunning } = cancel.conditions;
+  // A decision has just checked these conditions.
+  const isDecided = readTo !== undefined && !isLater(key.entries.get<StoredStart>('start'), cancel);
+  if (!isDecided && (status ?? step ?? ends) !== undefined) return true;
   return Boolean(keepRunning) && phaseOf(run, key) === 'running';
 }
 

@@ -162,7 +162,7 @@ for (const role of ['owner', 'guest', 'remote'] as const) {
   );
 }
 
-t('in an outage, the cancel of a selection reaches more runs than one batch has', async () => {
+t('in an outage, the cancel of a selection reaches all its runs, and only its response waits', async () => {
   const [port = 0] = await findFreePorts(1);
   const worker = appOn('worker', { ensemble: { ui: { port, password: 'secret' } } });
   await worker.start();
@@ -172,7 +172,7 @@ t('in an outage, the cancel of a selection reaches more runs than one batch has'
     await Promise.all(Array.from({ length: 250 }, () => mails.start(null, { delayMs: HOUR_MS })));
     fails = isMoment;
     const cancelled = mails.cancel({});
-    await eventually(async () => (await waitingCalls(worker)) === 250);
+    await eventually(async () => (await waitingCalls(worker)) === 1);
     assert.is((await mails.counts()).delayed, 0);
     fails = () => false;
     assert.is(await cancelled, 250);

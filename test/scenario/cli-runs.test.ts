@@ -289,4 +289,16 @@ t('a paused pipeline stores a cancel, which follows the events before it', async
   await naps.result('paused/2');
 });
 
+t('a cancel of more runs than one request names is one decision, which a pause stores', async () => {
+  const mails = runsOf(app, mail);
+  const keys = Array.from({ length: 220 }, (_, at) => `many/${at % 2}/${at}`);
+  await Promise.all(keys.map((key) => mails.start({}, { key, delayMs: 3_600_000 })));
+  await app.catchUp('mail');
+  assert.equal(await json('runs cancel mail --prefix many/0/ --yes'), { pipeline: 'mail', cancelled: 110 });
+  await app.pause('mail');
+  assert.equal(await json('runs cancel mail --prefix many/ --yes'), { pipeline: 'mail', cancelled: 0, stored: 110 });
+  await app.resume('mail');
+  await eventually(async () => (await app.countStates('mail', { by: 'status', prefix: 'many/' })).cancelled === 220);
+});
+
 t.run();

@@ -1,5 +1,6 @@
 /** Jobs on real threads and disks, over `log` and `kafka`. `JOBS=200000` sets the size of the large backlog. */
 
+import { firstValueFrom } from 'rxjs';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { defineJob, defineWorkflow, type Runs, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
@@ -52,18 +53,13 @@ const fill = (jobs: Runs, length: number) => Promise.all(Array.from({ length }, 
 for (const use of ['log', 'kafka'] as const)
   t(`over ${use}, a cancel covers unhandled starts and no later one, and a retry redrives a held call`, async () => {
     const jobs = await open(use);
-    const { catchUp } = app;
     await jobs.pause();
     await fill(jobs, 150);
-    app.catchUp = async (pipeline) => {
-      // A cancel asks again if its responses are slow.
-      app.catchUp = catchUp;
-      const ends = await catchUp.call(app, pipeline);
-      await jobs.start('first', { key: 'later' });
-      await eventually(async () => (await jobs.get('later')) !== undefined, PATIENCE);
-      return ends;
-    };
-    assert.is(await jobs.cancel({}), 150);
+    const decided = firstValueFrom(jobs.changes$);
+    const cancelled = jobs.cancel({});
+    await decided;
+    await jobs.start('first', { key: 'later' });
+    assert.is(await cancelled, 150);
     await jobs.resume();
     assert.is(await jobs.result('later'), 'first');
     await jobs.start('second', { key: 'later' });

@@ -67,7 +67,7 @@ const PIPELINE_FOLDERS = Object.entries({
   'event-path':
     'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
   'key-features':
-    'cancels.ts key-entries.ts count-states.ts unhandled streams tasks tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts',
+    'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts',
   running: 'sink requests.ts lifecycle',
   operations: 'reload maintenance keys',
 }).flatMap(([group, names]) => names.split(' ').map((name) => `${group}/${name}`));

@@ -80,6 +80,8 @@ export function taskChangesOf(
     if (!hasFields(setting)) throw new RefusedError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     if (typeof setting.redrive === 'boolean' && Object.keys(setting).length === 1)
       return { name, task: null, redrives: setting.redrive };
+    if (setting.endBackoff === true && from === 'handler') return { name, task: null, endsBackoff: true };
+    if (setting.discard === true && from === 'handler') return { name, task: null, discards: true };
     checkNames(at, setting, from);
     const { progress, resumes, request, eager } = setting;
     const parsed = parseSetting(at, setting);

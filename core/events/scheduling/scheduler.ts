@@ -126,6 +126,8 @@ export class Scheduler {
   isHeld = false;
   /** Called at the end of `finish`. */
   onFinished: ((event: PendingEvent) => void) | null = null;
+  /** Called before `offer` takes a delivery, so that a command can go first. */
+  onOffering: ((delivery: Delivery) => void) | null = null;
   readonly #counts = new StatusCounts();
   readonly #queues = new KeyQueues();
   /** Queues that may start, first come, first served. */
@@ -356,6 +358,7 @@ export class Scheduler {
     const { hasTimes, hasTimers } = this.#settings;
     this.wake(now);
     for (const delivery of deliveries) {
+      this.onOffering?.(delivery);
       if (hasTimers) this.#admitTimersBefore(delivery, now);
       const event = new PendingEvent(delivery.partition, delivery);
       const times = timesOf(delivery.event);
@@ -515,6 +518,11 @@ export class Scheduler {
     const outcome = this.timers.addOutcome(delivery);
     this.#joinTimer(outcome, now);
     return outcome;
+  }
+
+  /** Queues a decision's command after the events that its key has now (E470). */
+  joinCommand(delivery: Delivery, now: Instant): void {
+    this.#join(new PendingEvent(delivery.partition, delivery, WORK_KINDS.command), now);
   }
 
   /** Queues an overdue outcome ahead of the unread events. Its key must have none of them, and no earlier timer (E191). */

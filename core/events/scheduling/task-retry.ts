@@ -56,6 +56,12 @@ export function isLeftover(task: StoredTask, load: PartitionLoad): boolean {
   return task.load !== load.id && task.dueMs <= load.atMs;
 }
 
+/** Whether the task waits for its next attempt because the last one has failed (E471). */
+export function isInBackoff(task: StoredTask, nowMs: number): boolean {
+  if (task.status !== 'ready' || task.isAborted || task.request !== undefined) return false;
+  return task.attempt > 1 && !task.isWaiting && task.dueMs > nowMs && task.dueMs !== task.lingersMs;
+}
+
 /** A failure that the runtime has found. The attempt may have taken effect. */
 export function attemptFailure(code: string, message: string, retryable = true): AttemptEnd {
   const error = { name: 'Error', message, code };
@@ -109,5 +115,7 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   };
   if (next.type !== 'retry') return { progress, end: { type: 'failed', error } };
   const { attempt, atMs, outage } = next;
+  const isWaiting = attempt > 1 && !next.isCounted;
+  if (isWaiting || task.isWaiting) Object.assign(progress, { isWaiting });
   return { progress: { ...progress, attempt, dueMs: Math.ceil(atMs), outage: outage ?? undefined }, retry: next };
 }

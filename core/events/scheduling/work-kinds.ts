@@ -59,6 +59,8 @@ export const WORK_KINDS = {
   event: kind({ isPublished: true }),
   /** Fires the earliest timer of its key. It is a `PendingTimer`. */
   timer: kind({ isCancellable: false, followsRecord: true, timerOf: timerIn }),
+  /** What a decision tells one run. It has no offset, and the index gives it back as an event. */
+  command: kind({ isCancellable: false }),
   /** A `setState`. */
   set: kind({
     inIndex: { type: SET_EVENT, matches: isSet },

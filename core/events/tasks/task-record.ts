@@ -63,6 +63,10 @@ export interface TaskChange {
   readonly resumes?: true;
   /** Instead, redrives the dead letter of its request, or discards it if false. */
   readonly redrives?: boolean;
+  /** Instead, lets the task run now if it is in a backoff. */
+  readonly endsBackoff?: true;
+  /** Its key needs no outcome, so a task that only waits is removed at once. */
+  readonly discards?: true;
   /** For a task from an export: how far it had come, and the text of its second note. */
   readonly imported?: Pick<StoredTask, 'id' | 'attempt' | 'dueMs' | 'isAborted' | 'isUncertain'> & {
     readonly hasEnded: boolean;
@@ -78,6 +82,8 @@ export interface TaskProgress {
   readonly attempt: number;
   /** In wall time: when its backoff ends, or 0. After its end: when that was. */
   readonly dueMs: number;
+  /** After its first attempt: its last call has used none, so `dueMs` ends a wait, and not a backoff. */
+  readonly isWaiting?: boolean;
   /** In wall time: until when an aborted call of an earlier handler may still run. */
   readonly lingersMs?: number;
   /** The beginning of its last failure's message. */

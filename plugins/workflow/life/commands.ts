@@ -1,12 +1,14 @@
 /** Cancels and retries. The run's row decides what each does. */
 
 import { RequestError } from '../../../core/hooks/index.ts';
+import type { Backoffs } from '../../runs/attempts.ts';
 import { type Cancel, type Command, type Conditions, isLater } from '../../runs/commands.ts';
 import { hasEnded, labelOf } from '../../runs/run-state.ts';
 import { continueAfterLetter } from '../old-rules/dead-letter.ts';
 import { beginRewind } from '../old-rules/rewind.ts';
 import type { RunHead } from '../stored/head.ts';
 import type { Rewind } from '../stored/phases.ts';
+import { taskNameOf } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
 import {
   beginCancel,
@@ -28,6 +30,18 @@ export async function obey(turn: Turn, command: Command): Promise<boolean> {
   if (command.type === 'retry') return await retry(turn, command.conditions);
   const hadNext = cancelNext(turn, command);
   return cancel(turn, command) || hadNext;
+}
+
+/** Lets the steps and undos that wait after a failed attempt run now, if the command asks for that. @returns whether there were any */
+export async function endBackoffs(run: Run, { type, conditions }: Command, call: Backoffs): Promise<boolean> {
+  if (type !== 'retry' || !conditions.endsBackoff) return false;
+  let hasAny = false;
+  for (const step of run.steps.values()) {
+    if ((step.undo ?? step).task === undefined || !(await call.isInBackoff?.(taskNameOf(step)))) continue;
+    run.endBackoff(step);
+    hasAny = true;
+  }
+  return hasAny;
 }
 
 function cancelNext({ run, replies }: Turn, command: Cancel): boolean {

@@ -10,7 +10,7 @@ import type { Warn } from '../../runs/scope.ts';
 import { askForResult } from '../earlier-releases/result-requests.ts';
 import { type HandlerCall, inputOf } from '../inputs.ts';
 import { noteRefusal } from '../stored/transitions.ts';
-import { obey } from './commands.ts';
+import { endBackoffs, obey } from './commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
 import { obeyParent } from './parent.ts';
 import { proceed } from './proceed.ts';
@@ -63,8 +63,9 @@ async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Pr
       await recordStart(turn, event, call);
       return true;
     case 'command': {
+      const wasInBackoff = await endBackoffs(run, input.command, call);
       const hasActed = await obey(turn, input.command);
-      turn.replies.push({ to: call.replyLater(), reply: hasActed });
+      turn.replies.push({ to: call.replyLater(), reply: hasActed || wasInBackoff });
       return true;
     }
     case 'cancelOn': {

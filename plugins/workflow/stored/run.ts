@@ -14,6 +14,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
+import { END_BACKOFF } from '../../runs/attempts.ts';
 import { recordIn } from '../../runs/errors.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
 import { plainSizeOf } from '../../runs/plain-json.ts';
@@ -299,6 +300,10 @@ export class Run {
   redriveTask(step: StoredStep, redrive: boolean): void {
     this.#tasks.set(taskNameOf(step), { redrive });
     this.save(step);
+  }
+
+  endBackoff(step: StoredStep): void {
+    this.#tasks.set(taskNameOf(step), END_BACKOFF);
   }
 
   abortTask(step: StoredStep): void {

@@ -40,7 +40,7 @@ import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
-export interface RuntimeOperations extends Omit<Operations, `peek${string}` | 'commandRun'> {}
+export interface RuntimeOperations extends Omit<Operations, `peek${string}` | 'commandRun' | 'commandRuns'> {}
 
 /** Only `runsOf` passes it. */
 type Holds = { readonly holds?: boolean | undefined };
@@ -458,6 +458,24 @@ export abstract class Operations {
    */
   async commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', conditions?: object): Promise<boolean> {
     return await this.perform('commandRun', { pipeline, key, command, conditions });
+  }
+
+  /**
+   * @internal For a handle's `cancel` and `retry` of a selection. It stores one decision, and resolves once the runs have handled it.
+   * A repeat with the same `id` only waits for that.
+   * @returns how many runs have acted
+   *
+   * @example
+   * import { defineJob, runsOf } from 'threadkeeper/workflow';
+   * const handler = defineJob({ name: 'mail', run: () => {} });
+   * const idle = await testTopology({ pipelines: [{ name: 'mail', topic: 'mail', handler }] });
+   * await runsOf(idle, handler).start('ada', { delayMs: 60_000 });
+   * const all = { prefix: '', where: [{ status: 'running' }], filter: {} };
+   * await idle.commandRuns('mail', { id: 'first', command: 'cancel', ...all }); // → 1
+   * await idle.close();
+   */
+  async commandRuns(pipeline: string, decision: Omit<ParamsOf<'commandRuns'>, 'pipeline'>): Promise<number> {
+    return await this.perform('commandRuns', { pipeline, ...decision });
   }
 
   /**

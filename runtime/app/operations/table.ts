@@ -11,7 +11,18 @@ import { TIMEOUT_MAX_MS } from '../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../core/events/results/unknown-pipeline.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
-import { flag, json, list, number, oneOf, optional, text, textLike, znodePath } from '../../../core/kit/fields.ts';
+import {
+  flag,
+  json,
+  list,
+  number,
+  oneOf,
+  optional,
+  record,
+  text,
+  textLike,
+  znodePath,
+} from '../../../core/kit/fields.ts';
 import type { Offsets } from '../../events/pipeline/operations/keys/catch-up.ts';
 import type { Peeks } from '../../events/pipeline/operations/keys/peeks.ts';
 import { observeLater } from '../../kit/observe-later.ts';
@@ -170,6 +181,27 @@ const operations = {
       inStop: 'waits',
       run: ({ pipeline, key, command, conditions }, { pipelines }) =>
         pipelines.keys.commandRun(pipeline, key, command, conditions),
+    },
+  ),
+
+  commandRuns: change(
+    {
+      pipeline,
+      id: textLike({ expected: 'up to 100 letters, digits and hyphens', pattern: /^[\w-]{1,100}$/ }),
+      command: oneOf(['cancel', 'retry']),
+      prefix: page.prefix,
+      where: list(json()),
+      filter: record(json()),
+    },
+    {
+      inStop: 'repeats',
+      followsPublishes: true,
+      async run({ pipeline, where, ...request }, host, signal) {
+        const { keys } = host.pipelines;
+        if (keys.hidesStarts(pipeline)) await catchUp(pipeline, host, signal);
+        return (await keys.commandRuns(pipeline, { ...request, where: where.map((one) => parseLabelFilter(one)) }))
+          .count;
+      },
     },
   ),
 

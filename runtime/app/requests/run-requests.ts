@@ -3,17 +3,24 @@
  * A workflow is a plugin, so these requests know only a run's labels, the responses of its view, and the commands that a handle sends.
  */
 
+import { randomUUID } from 'node:crypto';
 import { TIMER_EVENT } from '../../../core/events/state/key-record.ts';
 import { type KeyEntry, PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, list, number, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { COMMANDS, type Conditions } from '../../../plugins/runs/commands.ts';
-import { UNDO_OF } from '../../../plugins/runs/position.ts';
+import {
+  cancelledStatuses,
+  conditionsOf,
+  hasLabels,
+  labelsOf,
+  type Selection,
+} from '../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
 import { page } from '../operations/table.ts';
 import type { Runtime } from '../runtime.ts';
 import { type ListedRun, listingsOf, storedKeyOf } from './listed-runs.ts';
-import { FILTER, hasRuns, matchingRuns } from './run-search.ts';
+import { FILTER, firstRun, hasRuns, matchingRuns } from './run-search.ts';
 
 export interface RunCounts {
   readonly byStatus: Readonly<Record<string, number>>;
@@ -25,6 +32,7 @@ const pipeline = text();
 const version = optional(number({ min: 1, whole: true }));
 /** With the filter that has found the keys, a change spares the runs that have left it since. */
 const CHANGE = { pipeline, keys: list(text()), ...FILTER };
+const CHANGE_ALL = { pipeline, prefix: page.prefix, ...FILTER };
 
 export const RUN_REQUESTS = {
   'runs.count': answered(
@@ -55,7 +63,7 @@ export const RUN_REQUESTS = {
     { ...CHANGE, undo: flag(true) },
     async ({ undo, ...params }, { host }): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
       const runs = (await chosenRuns(host, params)).filter((run) => run.canCancel || (!undo && run.canSkipUndo));
-      const commands = new Map(runs.map((run) => [run.key, { ...conditionsOf(run, params), undo }]));
+      const commands = new Map(runs.map((run) => [run.key, conditionsOf({ ...params, undo }, run.status)]));
       const { pipeline, status, phase, step } = params;
       const { state, topic, discarded } = await host.statusOf(pipeline);
       // Only a pipeline with operators has `discarded`. They may drop a published cancel.
@@ -85,6 +93,38 @@ export const RUN_REQUESTS = {
     if (voided.length > 0) await host.pipelines.discardVoidTimers(pipeline, new Set(voided.map(({ id }) => id)));
     return { retried: retried.size };
   }),
+  /** Like `runs.cancel`, for all runs that match now. */
+  'runs.cancelAll': answered(
+    'change',
+    CHANGE_ALL,
+    async (
+      { pipeline, prefix, ...filter },
+      { host },
+    ): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
+      const named = labelsOf(filter);
+      const usual = cancelledStatuses((await firstRun(host, pipeline))?.isJob).map((status) => ({ status }));
+      const { count, isStored } = await decide(host, pipeline, 'cancel', {
+        prefix,
+        where: named ? [named] : usual,
+        filter,
+      });
+      return isStored ? { cancelled: 0, stored: count } : { cancelled: count };
+    },
+  ),
+  /** Like `runs.retry`, for all runs that match now. With `problems`, it spares those that have refused their work. */
+  'runs.retryAll': answered(
+    'change',
+    { ...CHANGE_ALL, version, problems: flag(true) },
+    async ({ pipeline, prefix, version, problems, ...given }, { host }) => {
+      const filter = { ...given, ...(version !== null && { version, retryVersion: version }) };
+      const labels = problems ? { ...labelsOf(filter), problem: true as const } : labelsOf(filter);
+      const where = labels ? [labels] : [{ status: 'failed' }, { status: 'held' }];
+      const stopped = await stoppedByLetters(host, pipeline, { prefix, where, filter }, given);
+      const { count } = await decide(host, pipeline, 'retry', { prefix, where, filter });
+      if (stopped.size > 0) await host.pipelines.discardVoidTimers(pipeline, stopped);
+      return { retried: count };
+    },
+  ),
   /** Writes back the runs of data format 6 in one page of keys, so that the workflow labels them. */
   'runs.upgrade': answered('change', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
     const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
@@ -116,6 +156,25 @@ async function chosenRuns(host: Runtime, { pipeline, keys, ...filter }: ValuesOf
   );
 }
 
+/** The ids of the dead letters that a retry of this selection voids. */
+async function stoppedByLetters(
+  host: Runtime,
+  pipeline: string,
+  selection: Selection,
+  filter: ValuesOf<typeof FILTER>,
+) {
+  const ids = new Set<unknown>();
+  // Only runs without a version stop like that.
+  if (selection.filter.version !== undefined) return ids;
+  for (const { event } of host.pipelines.deadLetters(pipeline)) {
+    const { type, id, partitionkey: key } = propertiesOf(event);
+    if (type !== TIMER_EVENT || typeof key !== 'string' || !key.startsWith(selection.prefix)) continue;
+    const [run] = await chosenRuns(host, { pipeline, keys: [key], ...filter });
+    if (run?.canRetry && hasLabels(selection, run.status, run.hasProblem)) ids.add(id);
+  }
+  return ids;
+}
+
 /** @returns the keys whose runs it has changed */
 async function send(
   host: Runtime,
@@ -129,14 +188,14 @@ async function send(
   return new Set((await Promise.all(changed)).flat());
 }
 
-/** What the run checks again when it gets its cancel. */
-function conditionsOf(run: ListedRun, { status, phase, step }: ValuesOf<typeof FILTER>): Conditions {
-  return {
-    ...((status ?? phase) !== null && { status: run.status }),
-    ...(phase !== null && phase !== 'running' && phase !== 'held' && { keepRunning: true }),
-    // The run checks only its steps, not its undos.
-    ...(step !== null && !step.startsWith(UNDO_OF) && { step }),
-  };
+/** Stores one decision, as a handle's `cancel` or `retry` of a selection does. */
+async function decide(host: Runtime, pipeline: string, command: 'cancel' | 'retry', selection: Selection) {
+  const { state, discarded } = await host.statusOf(pipeline);
+  if (state === 'paused' && command === 'retry')
+    throw new RangeError(`pipeline ${pipeline} is paused: resume it first`);
+  // The starts have to pass the pipeline's operators first.
+  if (discarded !== undefined) await host.catchUp(pipeline);
+  return await host.pipelines.keys.commandRuns(pipeline, { ...selection, command, id: randomUUID() });
 }
 
 function sum(counts: readonly number[]): number {

@@ -11,9 +11,10 @@ import type { LabelFilter } from '../../../core/events/labels/labels.ts';
 import { NewestKeys } from '../../../core/events/labels/newest-keys.ts';
 import type { KeyEntry } from '../../../core/events/state/state-pages.ts';
 import { number, oneOf, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
-import { countWork, LABELS_OF_PHASE } from '../../../plugins/runs/counts.ts';
+import { countWork } from '../../../plugins/runs/counts.ts';
 import { causeOf, type RunPosition } from '../../../plugins/runs/position.ts';
 import { PHASES, type RunPhase } from '../../../plugins/runs/run-state.ts';
+import { hasPosition, isInTime, LABELS_OF_PHASE } from '../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { page } from '../operations/table.ts';
@@ -118,20 +119,9 @@ export async function matchingRuns(
   stored: readonly KeyEntry[],
   filter: Filter,
 ): Promise<ListedRun[]> {
-  const inTime = stored.filter(({ labels }) => {
-    const startedMs = Date.parse(labels?.started ?? '') || -1;
-    return startedMs >= (filter.sinceMs ?? -1) && startedMs < (filter.untilMs ?? Infinity);
-  });
-  return (await listedRuns(host, pipeline, inTime)).filter((run) => matches(run, filter));
-}
-
-function matches(run: ListedRun, { status, phase, step, error }: Filter): boolean {
-  if (status !== null && run.status !== status) return false;
-  if (phase !== null && run.phase !== phase) return false;
-  if (step !== null && !run.steps.includes(step)) return false;
-  if (error === null) return true;
-  const texts = run.error === null ? [] : [run.error, causeOf(run.error, run.key)];
-  return texts.some((one) => one.toLowerCase().includes(error.toLowerCase()));
+  const inTime = stored.filter(({ labels }) => isInTime(filter, Date.parse(labels?.started ?? '') || -1));
+  const runs = await listedRuns(host, pipeline, inTime);
+  return runs.filter((run) => (filter.status ?? run.status) === run.status && hasPosition(filter, run.key, run));
 }
 
 /** Labels that all matching runs have. */
@@ -234,7 +224,7 @@ async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
   return names;
 }
 
-async function firstRun(host: Runtime, pipeline: string): Promise<ListedRun | null> {
+export async function firstRun(host: Runtime, pipeline: string): Promise<ListedRun | null> {
   if (!showsRuns(host, pipeline)) return null;
   for (const where of [{ workflow: true } as const, {}]) {
     const { entries } = await host.pipelines

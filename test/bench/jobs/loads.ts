@@ -29,6 +29,12 @@ export interface JobQueue {
   untilDone(count: number): Promise<void>;
   /** What its state topic has got so far. Only ours has one. */
   stored?(): { readonly records: number; readonly bytes: number };
+  /** Removes the waiting jobs. */
+  empty(): Promise<unknown>;
+  /** How many jobs have begun. */
+  begun(): number;
+  /** Resolves once the worker has read all that was added. */
+  untilQueued?(): Promise<unknown>;
   close(): Promise<void>;
 }
 

@@ -37,6 +37,9 @@ export async function openOurs(checkout: string, worker: Worker, directory: stri
     addAndAwait: async (data) => await jobs.result((await jobs.start(data)).key),
     pause: () => jobs.pause(),
     resume: () => jobs.resume(),
+    empty: () => jobs.cancel({ keepRunning: true }),
+    begun: () => calls,
+    untilQueued: () => app.catchUp('mail'),
     async untilDone(count) {
       while (calls < count || (await jobs.counts()).done < count) await pause(POLL_MS);
       if (calls > count) throw new Error(`${count} jobs ran ${calls} times`);

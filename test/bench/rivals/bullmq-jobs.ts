@@ -19,6 +19,8 @@ export async function openBullMqJobs(settings: Settings, directory: string): Pro
     done += 1;
     onDone();
   });
+  let begun = 0;
+  worker.on('active', () => (begun += 1));
   await worker.waitUntilReady();
   // Only the loads that wait for results pay for reading the events.
   let events: Promise<QueueEvents> | undefined;
@@ -38,6 +40,8 @@ export async function openBullMqJobs(settings: Settings, directory: string): Pro
     },
     pause: () => queue.pause(),
     resume: () => queue.resume(),
+    empty: () => queue.drain(),
+    begun: () => begun,
     async untilDone(count) {
       while (done < count) await new Promise<void>((resolve) => (onDone = resolve));
     },

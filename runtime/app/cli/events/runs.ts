@@ -74,8 +74,11 @@ export async function retryRuns(
     for await (const { status } of key || problems ? [] : runsOf(client, pipeline, { prefix, problems: true }))
       if (status === 'running') stuck += 1;
     try {
-      for await (const keys of key ? [[key]] : keysOf(client, pipeline, selections))
-        retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
+      if (!key && (await hasAllLabels(client, pipeline)))
+        ({ retried } = await ask(client, 'runs.retryAll', { pipeline, prefix, problems: problems === true }));
+      else
+        for await (const keys of key ? [[key]] : keysOf(client, pipeline, selections))
+          retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
     } catch (error) {
       if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
       throw error;
@@ -103,14 +106,21 @@ export async function cancelRuns(
     // A key may get another run while you read the question.
     const filter = { pipeline, status, untilMs: key ? null : wallMs() };
     const keys = key ? [key] : [];
-    for await (const run of key ? [] : runsOf(client, pipeline, flags))
+    const canDecide = !key && (await hasAllLabels(client, pipeline));
+    for await (const run of key ? [] : runsOf(client, pipeline, flags)) {
       if (isCancelledWithAll(run, status)) keys.push(run.key);
+      // Jobs keep beginning while we count, and only the question needs their number.
+      if (yes && canDecide && keys.length > CHANGES_AT_ONCE) break;
+    }
     const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'} of ${pipeline}`;
     if (!key && !yes && keys.length > 0 && !(await confirm(`Cancel and undo ${runs(keys.length)}?`)))
       throw new Error('nothing was cancelled: answer yes, or add --yes');
     let [cancelled, stored] = [0, 0];
     try {
-      while (keys.length > 0) {
+      // You have confirmed a count. As long as one request can name those runs, no others join them.
+      const isByFilter = canDecide && keys.length > CHANGES_AT_ONCE;
+      if (isByFilter) ({ cancelled, stored = 0 } = await ask(client, 'runs.cancelAll', { ...filter, prefix }));
+      while (!isByFilter && keys.length > 0) {
         const changed = await ask(client, 'runs.cancel', { ...filter, keys: keys.splice(0, CHANGES_AT_ONCE) });
         cancelled += changed.cancelled;
         stored += changed.stored ?? 0;
@@ -141,6 +151,11 @@ export async function upgradeRuns(
     console.log(json ? JSON.stringify({ pipeline, upgraded }) : text);
     return ExitCode.ok;
   });
+}
+
+/** A decision finds runs by their labels, which those of data format 6 lack. */
+async function hasAllLabels(client: AdminClient, pipeline: string): Promise<boolean> {
+  return (await ask(client, 'runs.count', { pipeline })).unlabeled === 0;
 }
 
 /** In key order, so a run that fails again is not listed twice. */

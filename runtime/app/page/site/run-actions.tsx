@@ -23,7 +23,10 @@ const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts on
 /** @returns how many runs it has changed, and for how many a paused pipeline has stored it */
 async function change(action: ActionName, params: Params): Promise<Record<'changed' | 'stored', number>> {
   const [request, more] = action === 'skipUndo' ? ['cancel', { undo: false }] : [action, {}];
-  const counts = await ask<Record<string, number>>(`runs.${request}`, { ...params, ...more });
+  const counts = await ask<Record<string, number>>(`runs.${request}${params.keys === undefined ? 'All' : ''}`, {
+    ...params,
+    ...more,
+  });
   return { changed: counts[ACTIONS[action].past] ?? 0, stored: counts.stored ?? 0 };
 }
 
@@ -268,7 +271,10 @@ async function select({ action, version, filter, ticked }: ManyProps, signal: Ab
   }
 }
 
-/** It changes only the runs that it has counted, and that still match the filter. Closing it stops that. */
+/**
+ * It changes only the runs that it has counted, and that still match the filter. If more match than one request can name, it sends the
+ * filter instead, which the worker stores as one decision.
+ */
 function Confirmation(props: ManyProps): JSX.Element {
   const { action, version, filter, ticked, onDone } = props;
   const { verb, past, kind, Effect } = ACTIONS[action];
@@ -282,7 +288,12 @@ function Confirmation(props: ManyProps): JSX.Element {
   }, []);
   if (selection === null) return problem === null ? <p class="quiet">Counting…</p> : <Problem text={problem} />;
   const { keys, runs, untilMs } = selection;
-  const act = async (): Promise<void> => {
+  const isByFilter = ticked === null && keys.length > CHANGES_AT_ONCE;
+  const changeAll = async (): Promise<void> => {
+    setProgress({ sent: keys.length, ...(await change(action, { ...filter, untilMs, version })) });
+    onDone();
+  };
+  const changeEach = async (): Promise<void> => {
     for (let { sent, changed, stored } = progress; sent < keys.length && !closing.signal.aborted; ) {
       const some = keys.slice(sent, sent + CHANGES_AT_ONCE);
       const counts = await change(action, { ...filter, prefix: undefined, untilMs, keys: some, version });
@@ -311,6 +322,9 @@ function Confirmation(props: ManyProps): JSX.Element {
         {keys.length > 0 && action !== 'retry' && (filter.phase ?? filter.step) !== undefined && (
           <p>A run that moves on before its cancel arrives is spared.</p>
         )}
+        {isByFilter && (
+          <p>It covers the runs that match when you confirm, except those that were started after this count.</p>
+        )}
       </div>
       {progress.sent > 0 && (
         <p role="status">
@@ -321,7 +335,7 @@ function Confirmation(props: ManyProps): JSX.Element {
         </p>
       )}
       {progress.sent < keys.length && (
-        <Action kind={kind} act={act}>
+        <Action kind={kind} act={isByFilter ? changeAll : changeEach}>
           {verb} {countText(keys.length - progress.sent, 'run') + suffixOf(props)}
         </Action>
       )}

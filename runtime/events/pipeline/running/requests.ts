@@ -29,6 +29,7 @@ import {
 } from '../../../../core/events/results/reply.ts';
 import { counterIn } from '../../../../core/events/results/request-ids.ts';
 import { notPipelineOfTopic } from '../../../../core/events/results/unknown-pipeline.ts';
+import { decisionIdIn } from '../../../../core/events/scheduling/decision.ts';
 import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
 import { addressInId } from '../../../../core/events/task-requests/task-reply.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
@@ -238,7 +239,7 @@ export class Requests {
 
   /** Whether a caller may read this reply from the topic. Writing it there costs two syncs. */
   needsTopic({ id }: Reply): boolean {
-    if (addressInId(id) !== null) return false;
+    if (addressInId(id) !== null || decisionIdIn(id) !== undefined) return false;
     return this.#options.isShared || (!id.startsWith(this.#idPrefix) && fingerprintIn(id) === undefined);
   }
 

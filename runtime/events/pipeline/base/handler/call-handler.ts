@@ -41,7 +41,7 @@ import { merged } from '../../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
-import { entriesOf, RESOLVE_CHANGE, TASK_STAGE, TASKS_PAUSED, UNDECLARED_ENTRIES } from './key-reads.ts';
+import { entriesOf, IS_IN_BACKOFF, RESOLVE_CHANGE, TASK_STAGE, TASKS_PAUSED, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain } from './main-calls.ts';
 import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
 
@@ -294,6 +294,9 @@ function withKeyAccess(
   if (declares.tasks) {
     own.stageOf = (name) => callMain(TASK_STAGE, { key, name });
     own.areTasksPaused = () => callMain(TASKS_PAUSED, null);
+    // Only a run's retry asks this, so no other call pays for it.
+    if (handling.event.type === 'threadkeeper.run.retry')
+      Object.assign(own, { isInBackoff: (name: string) => callMain(IS_IN_BACKOFF, { key, name }) });
   }
   return own;
 }

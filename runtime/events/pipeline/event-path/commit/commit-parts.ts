@@ -8,10 +8,14 @@ import type { Commit, CommitPart } from './commit.ts';
 import type { Draft } from './draft.ts';
 
 export class CommitParts implements CommitPart {
-  readonly #parts: readonly CommitPart[];
+  readonly #parts: CommitPart[];
 
   constructor(parts: readonly CommitPart[]) {
-    this.#parts = parts;
+    this.#parts = [...parts];
+  }
+
+  add(part: CommitPart): void {
+    this.#parts.push(part);
   }
 
   countOf(commit: Commit): number {

@@ -153,6 +153,11 @@ export class Committer implements Commits, HeldCommits {
     return topic ? `topic ${topic.name} cannot be written: ${topic.writeProblem}` : null;
   }
 
+  /** For a feature that is created at its first use. */
+  addPart(part: CommitPart): void {
+    this.#parts.add(part);
+  }
+
   add(commit: Commit): void {
     this.#parts.onAdded(commit);
     if (!this.#options.holds(commit)) this.#queue.push(commit);

@@ -96,6 +96,8 @@ export interface IntakeReader {
   onDropped(partition: number): void;
   /** Marks of cancels have been loaded, which may cover events that the scheduler holds. */
   onMarks(): void;
+  /** Another process may have stored or finished a decision. */
+  followDecisions(): void;
   /** Closes the intake too. */
   close(): Promise<void>;
 }
@@ -643,6 +645,7 @@ export class Intake {
       return store.notes(CANCEL_NOTES);
     });
     this.#takeMarks(cancels, () => {});
+    this.#reader?.followDecisions();
     // A start comes here before it has partitions. The event log assigns them after it has read the position notes.
     if (this.subscription.positions !== null) await raceAbort(this.subscription.joined(), this.#closing.signal);
   }

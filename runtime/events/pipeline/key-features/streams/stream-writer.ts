@@ -104,6 +104,11 @@ export class StreamWriter {
     this.#overlapOthers(task, draft);
   }
 
+  /** A waiting task is removed. It needs an end only if it has chunks, or somebody is reading. */
+  discard(task: StoredTask, draft: Draft): void {
+    if (this.#hasReader(task.key) || spanOf(task, draft) !== null) this.end(task, 'cancelled', draft);
+  }
+
   #overlapOthers({ key, home }: StoredTask, draft: Draft): void {
     const stored = this.#intake.store.mirror.read((records) => openSpans(records, key));
     const opened = [...(this.#opened.get(draft) ?? [])].flatMap((one) => (one.key === key ? one.id : []));

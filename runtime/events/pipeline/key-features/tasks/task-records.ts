@@ -4,6 +4,7 @@
  */
 
 import type { CallWrite } from '../../../../../core/events/scheduling/call-note.ts';
+import { isInBackoff } from '../../../../../core/events/scheduling/task-retry.ts';
 import { NEVER } from '../../../../../core/events/state/record-format.ts';
 import type { RequestEnd } from '../../../../../core/events/task-requests/task-reply.ts';
 import { raisedTo, withoutPriority } from '../../../../../core/events/tasks/lineage.ts';
@@ -114,7 +115,8 @@ export class TaskRecords implements CommitPart {
   countOf({ result }: Commit): number {
     let count = result.clearsStream ? 1 : 0;
     if (result.tasks === undefined) return count;
-    for (const { task, imported, resumes } of result.tasks) {
+    for (const { task, imported, resumes, discards } of result.tasks) {
+      if (discards) count += 2;
       count += (resumes ? 4 : 3) + valueRecordsOf((task?.data.length ?? 0) + (imported?.value.length ?? 0));
       if (imported?.lines) count += 2 + valueRecordsOf(imported.lines.length);
     }
@@ -250,7 +252,7 @@ export class TaskRecords implements CommitPart {
   /** Only the last task of a name can still need an abort. */
   #change(
     { key, partition }: ReturnType<typeof addressOf>,
-    { name, task, imported, redrives, priority, isEager, resumes }: TaskChange,
+    { name, task, imported, redrives, endsBackoff, discards, priority, isEager, resumes }: TaskChange,
     draft: Draft,
     isUncertain?: true,
   ): void {
@@ -265,7 +267,13 @@ export class TaskRecords implements CommitPart {
     const replaces = last !== null && isOpen(last);
     if (redrives !== undefined && replaces && last.letter)
       put({ ...last, letter: { ...last.letter, isToRedrive: true, discards: !redrives } }, draft);
-    if (redrives !== undefined) return;
+    if (endsBackoff && replaces && isInBackoff(last, draft.nowMs))
+      this.update(last, { dueMs: Math.floor(draft.nowMs) }, draft);
+    if (redrives !== undefined || endsBackoff) return;
+    if (discards && last?.status === 'ready' && !last.isAborted) {
+      this.streams.discard(last, draft);
+      return this.take(last, 'taken', draft);
+    }
     if (replaces && imported?.hasEnded)
       throw new RangeError(`another task ${name} has not ended, so this one cannot be imported`);
     const hasPriorities = this.#intake.settings.fairness?.priorities;

@@ -3,8 +3,8 @@
  * tell.
  */
 
-import { isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
-import { firstRef, refRange } from '../../../../../core/events/tasks/task-record.ts';
+import { isInBackoff, isLeftover } from '../../../../../core/events/scheduling/task-retry.ts';
+import { firstRef, refRange, type StoredTask } from '../../../../../core/events/tasks/task-record.ts';
 import type { TaskStage } from '../../../../../core/hooks/key-access.ts';
 import type { TaskIntake } from './task-records.ts';
 import type { Tasks } from './tasks.ts';
@@ -14,10 +14,7 @@ import type { Tasks } from './tasks.ts';
  * begun.
  */
 export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: string, name: string): TaskStage {
-  const task = intake.store.mirror.read((records) => {
-    const [ref] = records.noteNames({ ...refRange(key, name), limit: 1, reverse: true });
-    return ref === undefined ? null : records.task(ref);
-  });
+  const task = latestTask(intake, key, name);
   if (task === null) {
     const ref = firstRef(key, name);
     if (attempts.startOf(ref) !== undefined || outcomes.has(ref)) return 'running';
@@ -31,4 +28,20 @@ export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: 
   if (task.status !== 'ready' || outcomes.has(task.ref)) return 'running';
   const hasRun = task.failure !== undefined || task.isUncertain || attempts.isBusy(task.ref);
   return hasRun || isLeftover(task, intake.loadOf(task.home)) ? 'begun' : 'waiting';
+}
+
+export function hasBackoff(
+  intake: TaskIntake,
+  { key, name }: Pick<StoredTask, 'key' | 'name'>,
+  nowMs: number,
+): boolean {
+  const task = latestTask(intake, key, name);
+  return task !== null && isInBackoff(task, nowMs);
+}
+
+export function latestTask(intake: TaskIntake, key: string, name: string): StoredTask | null {
+  return intake.store.mirror.read((records) => {
+    const [ref] = records.noteNames({ ...refRange(key, name), limit: 1, reverse: true });
+    return ref === undefined ? null : records.task(ref);
+  });
 }

@@ -155,14 +155,14 @@ export class Tasks implements LeavingTasks {
     this.#serveWrites();
     const stop = intake.store.listen({
       onRecord: (record) => this.#onRecord(record),
-      onLoaded: () => this.#startOver(),
+      onLoaded: () => this.startOver(),
     });
     signal.addEventListener('abort', stop, { once: true });
   }
 
   /** Null makes the queue forget the key, until `#follow` finds its tasks again. */
   #firstOf(key: string, limiter: string | undefined): ReadyEntry | null {
-    if (this.#erasing?.has(key) || !this.#records.hasStored) return null;
+    if (this.#erasing?.has(key) || !this.#records.hasStored || this.#options.bars.awaitsDecision?.(key)) return null;
     // The queue counts only this process's calls.
     if (this.queue.limitsKeys && this.#awaited.hasKey(key)) return null;
     const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
@@ -201,6 +201,10 @@ export class Tasks implements LeavingTasks {
       },
     });
     return { detached, awaited };
+  }
+
+  get isErasing(): boolean {
+    return this.#erasing !== null;
   }
 
   /** Whether no call runs, and every outcome is committed. */
@@ -335,7 +339,8 @@ export class Tasks implements LeavingTasks {
     this.#loads = null;
   }
 
-  #startOver(): void {
+  /** Searches the store for tasks again. */
+  startOver(): void {
     this.#loads = null;
     this.#options.onChange();
   }

@@ -40,6 +40,8 @@ export class TaskBars {
   readonly unhandled: UnhandledEvents;
   /** Keys that may have become barred or free. `Tasks` takes them, because its queue remembers the next task of a key. */
   readonly changed = new Set<string>();
+  /** Set while the cancel of a selection is open. It bars too many keys to list, so `Tasks` starts over afterwards. */
+  awaitsDecision: ((key: string) => boolean) | null = null;
   readonly #options: TaskBarsOptions;
   /** By key: the last cancel that a scan has found. */
   readonly #unread = new Map<string, Pick<Delivery, 'partition' | 'offset'>>();
@@ -76,6 +78,7 @@ export class TaskBars {
    */
   has(key: string): boolean {
     if (this.#options.stopsTasks === undefined) return false;
+    if (this.awaitsDecision?.(key)) return true;
     const isBarred = this.#lookups.has(key) || this.hasFound(key);
     if (isBarred) this.#barred.add(key);
     return isBarred;

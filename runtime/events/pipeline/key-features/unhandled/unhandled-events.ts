@@ -17,7 +17,7 @@ import { type GroupPosition, isSettled } from '../../../../../core/events/groups
 import { deliveryFor } from '../../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../../core/events/results/reply.ts';
 import { withGap } from '../../../../../core/events/scheduling/fair/gap.ts';
-import { kindOfStored } from '../../../../../core/events/scheduling/work-kinds.ts';
+import { kindOfStored, WORK_KINDS } from '../../../../../core/events/scheduling/work-kinds.ts';
 import type { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import { deliveryIn } from '../../../../../core/events/state/record-format.ts';
 import { DEFAULT_PRIORITY, priorityIn } from '../../../../../core/events/tenants/lane.ts';
@@ -162,7 +162,8 @@ export class UnhandledEvents {
     return withGap(scheduler.queuedOf(key, EVENTS_MAX), feed.queuedOf(key, EVENTS_MAX)).flatMap((event) => {
       const { delivery } = event;
       event.shrink();
-      return event.kind.isPublished && !event.isCancelled ? delivery : [];
+      const isEvent = event.kind.isPublished || event.kind === WORK_KINDS.command;
+      return isEvent && !event.isCancelled ? delivery : [];
     });
   }
 

@@ -1,8 +1,8 @@
 /** Waits until a pipeline has handled the events that its topic has now, except delayed ones and those that it has set aside. */
 
-import { ANY_SEEK, deliveryIn } from '../../../../../core/events/state/record-format.ts';
 import { backoffMs } from '../../../../../core/kit/retry.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
+import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
@@ -58,20 +58,6 @@ export async function ownOffsets(
     Array.from(all, async (one) => [one, (await subscription.offsetsOf(one))[which]]),
   );
   return Object.fromEntries(found.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
-}
-
-/** With tenants or priorities, an event's offset is settled once it waits in the index. The oldest are on the first page there. */
-async function hasBacklog({ store }: Intake, ends: Offsets): Promise<boolean> {
-  if (store.kind !== 'durable') return false;
-  const hasOld = ([partition, end]: readonly [string, number]): boolean =>
-    store.mirror
-      .read((records) => records.unseekedIn(Number(partition), ANY_SEEK, 'p0').entries)
-      .some(({ text }) => {
-        const offset = text === '' ? -1 : deliveryIn(text).offset;
-        return offset >= 0 && offset < end;
-      });
-  await store.mirror.settled();
-  return await store.query(() => Object.entries(ends).some(hasOld));
 }
 
 function intakeOf(running: RunningPipelines, pipeline: string): Intake {

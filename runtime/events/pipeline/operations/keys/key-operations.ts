@@ -10,6 +10,7 @@ import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../../
 import { RequestError } from '../../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../../core/events/scheduling/cancel-marks.ts';
+import type { DecisionRequest } from '../../../../../core/events/scheduling/decision.ts';
 import type { KeyChange } from '../../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../../core/events/state/set-state.ts';
 import { type CountOptions, checkString } from '../../../../../core/events/state/state-pages.ts';
@@ -21,6 +22,7 @@ import { followStream, type Whole } from '../../key-features/streams/follow-stre
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
+import { type Commanded, commandRuns } from './command-runs.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
 import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
@@ -121,11 +123,28 @@ export class KeyOperations {
 
   /** See `Runtime.commandRun`. */
   async commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', data: unknown = {}): Promise<boolean> {
+    this.#checkCommand(pipeline, data);
+    return (await this.#ask(pipeline, key, { type: `threadkeeper.run.${command}`, partitionkey: key, data })) === true;
+  }
+
+  /** See `Runtime.commandRuns`. */
+  async commandRuns(pipeline: string, request: DecisionRequest): Promise<Commanded> {
+    this.#checkCommand(pipeline, [request.where, request.filter]);
+    this.#running.lock.checkNotHeld();
+    return await commandRuns(this.#running, this.statesOf(pipeline).storedName, request);
+  }
+
+  /** Whether a decision would miss or miscount the unread starts: they have yet to pass operators, or nobody reads them. */
+  hidesStarts(pipeline: string): boolean {
+    const hasOperators = this.statesOf(pipeline).storedName !== this.#running.configOf(pipeline).storedName;
+    return hasOperators || this.#running.named(pipeline).stages.sink?.sink.isPaused === true;
+  }
+
+  #checkCommand(pipeline: string, data: unknown): void {
     if (JSON.stringify(data).length > CONDITIONS_CHARS_MAX)
       throw new RangeError(`expected conditions of up to ${CONDITIONS_CHARS_MAX} characters`);
     if (!('showsRuns' in (this.statesOf(pipeline).view ?? {})))
       throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a job or a workflow`);
-    return (await this.#ask(pipeline, key, { type: `threadkeeper.run.${command}`, partitionkey: key, data })) === true;
   }
 
   /** A request that skips the topic, and so its schema, its operators and its other readers. */

@@ -255,7 +255,7 @@ export class Peeks {
       readonly onStage?: () => void;
     },
   ): CurrentKey {
-    const { sink, events = [], stages, isBehind = false } = known;
+    const { sink, events, stages, isBehind = false } = known;
     const { name, storedName, formerNames, splitFrom } = this.#config;
     const record = parseKeyRecord(records.key(key)?.text ?? null);
     const stageOf = (task: string): TaskStage => {
@@ -267,7 +267,7 @@ export class Peeks {
       pipeline: storedName,
       pipelineNames: [name, ...formerNames].concat(splitFrom ?? []),
       nowMs: this.#running.services.seams.clock.now(),
-      unhandled: events,
+      unhandled: events === undefined ? [] : (sink?.decisions?.withCommands(key, events) ?? events),
       isBehind,
       stageOf,
     };

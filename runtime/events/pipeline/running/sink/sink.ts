@@ -18,6 +18,7 @@ import type { Instant } from '../../../../../core/events/envelope/event-times.ts
 import type { KeySelection } from '../../../../../core/events/envelope/key-selection.ts';
 import { type Reply, refusal } from '../../../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../../../core/events/scheduling/cancel-marks.ts';
+import { DECISION_NOTES } from '../../../../../core/events/scheduling/decision.ts';
 import { withGap } from '../../../../../core/events/scheduling/fair/gap.ts';
 import { describeTenant, type TenantStatus } from '../../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import { STUCK_MS } from '../../../../../core/events/scheduling/index-plan.ts';
@@ -37,7 +38,7 @@ import { instantOf, type Seams } from '../../../shared/seams.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { EntryKeyFinders, HandlerRunner } from '../../base/handler/handler-runner.ts';
-import { TASK_STAGE } from '../../base/handler/key-reads.ts';
+import { IS_IN_BACKOFF, TASK_STAGE } from '../../base/handler/key-reads.ts';
 import type { Outcome, StepName } from '../../base/handler/outcome.ts';
 import { StartGate, type StartGateOptions } from '../../base/memory/start-gate.ts';
 import type { SinkCounts, SinkStatus } from '../../base/pipeline-status.ts';
@@ -51,6 +52,7 @@ import type { Intake, IntakeReader } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
 import type { TimelineWriter } from '../../event-path/timeline-writer.ts';
 import { Cancels } from '../../key-features/cancels.ts';
+import { Decisions } from '../../key-features/decisions/decisions.ts';
 import { eraseInSink } from '../../key-features/erase-in-sink.ts';
 import { ErasedUnread } from '../../key-features/erased-unread.ts';
 import { KeyEntries } from '../../key-features/key-entries.ts';
@@ -59,7 +61,7 @@ import type { RequestPeers } from '../../key-features/task-requests/request-peer
 import { StoredReplies } from '../../key-features/task-requests/stored-replies.ts';
 import { TaskRequests } from '../../key-features/task-requests/task-requests.ts';
 import { WITHDRAWALS, withdrawalCheck } from '../../key-features/task-requests/withdrawals.ts';
-import { stageOf } from '../../key-features/tasks/task-stage.ts';
+import { hasBackoff, stageOf } from '../../key-features/tasks/task-stage.ts';
 import { taskCountsOf, taskStatusOf, UNDECLARED } from '../../key-features/tasks/task-status.ts';
 import { Tasks } from '../../key-features/tasks/tasks.ts';
 import { fairnessOf } from '../../key-features/tenants/fairness.ts';
@@ -145,6 +147,8 @@ export class Sink implements IntakeReader {
   readonly erasedUnread: ErasedUnread;
   readonly lingering: LingeringEvents;
   readonly bars: TaskBars;
+  /** Null until the pipeline has one. */
+  decisions: Decisions | null = null;
   isPaused = false;
   #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -256,11 +260,12 @@ export class Sink implements IntakeReader {
 
   /** Responds to what the handler's calls ask, and takes their outcomes. */
   #serveHandler(): void {
-    const { runner, view } = this.#options;
+    const { runner, view, seams } = this.#options;
     const { tasks: sent, main } = runner;
     const { mirror, keys } = this.intake.store;
     if (main !== undefined) this.#entries.serve(main, view);
     main?.serve(TASK_STAGE, ({ key, name }) => mirror.whenReady(() => this.stageOf(key, name)));
+    main?.serve(IS_IN_BACKOFF, (task) => mirror.whenReady(() => hasBackoff(this.intake, task, seams.clock.now())));
     if (sent) sent.isLatest = (key, record) => mirror.attempt(() => keys.latest(key)) === record;
     runner.listen((outcomes) => this.#onOutcomes(outcomes));
   }
@@ -565,9 +570,11 @@ export class Sink implements IntakeReader {
     });
   }
 
-  #onFinished({ key }: Delivery): void {
+  #onFinished(delivery: Delivery): void {
+    const { key } = delivery;
     if (key === null) return;
     this.bars.onFinished(key);
+    this.decisions?.onFinished(delivery);
     this.intake.store.touch(key);
   }
 
@@ -633,6 +640,30 @@ export class Sink implements IntakeReader {
     throw new Error(
       'the cancel was not stored, because the pipeline was closed or its commit was refused: see the log',
     );
+  }
+
+  openDecisions(): Decisions {
+    const { tasks } = this;
+    if (this.decisions !== null) return this.decisions;
+    if (tasks === null) throw new RangeError(`pipeline ${this.#options.pipeline} has no runs`);
+    this.decisions = new Decisions({
+      ...this.#partOptions(() => this.onChange()),
+      tasks,
+      ends: () => this.#cancels.ends(),
+      isHeld: () => this.isPaused || tasks.isErasing,
+      nextChange: () => this.#change(),
+    });
+    this.#committer.addPart(this.decisions);
+    return this.decisions;
+  }
+
+  followDecisions(): void {
+    const { store } = this.intake;
+    if (this.tasks === null || this.#options.view === undefined) return;
+    const follow = (): void => {
+      if (this.decisions !== null || store.notes(DECISION_NOTES).length > 0) this.openDecisions().follow();
+    };
+    store.mirror.whenReady(follow).catch((error: unknown) => this.intake.haltIfBug(error)); // otherwise it has closed
   }
 
   /** The committed reply to a request with `onDuplicate`; null if this process knows none. */
@@ -759,6 +790,7 @@ export class Sink implements IntakeReader {
     if (this.#isAttached) this.intake.detach();
     this.#isAttached = false;
     this.#closing.abort(new Error('another sink takes over'));
+    this.#wake();
   }
 
   /** Running events end with their thread. Closes the intake too, if it is attached. Idempotent. */
@@ -788,6 +820,7 @@ export class Sink implements IntakeReader {
     const reason = `partition ${partition} has moved, or was assigned again`;
     runner.abort(({ status }) => status === 'revoked', reason);
     this.tasks?.onDropped(reason);
+    if (this.decisions !== null) this.followDecisions();
   }
 
   /** Does everything that can be done now. Every change ends here. */
@@ -887,6 +920,7 @@ export class Sink implements IntakeReader {
     if (this.#loads === this.intake.loads) return;
     const { open, ended, requests = [] } = taskCountsOf(this.intake);
     this.#loads = this.intake.loads;
+    this.followDecisions();
     this.replies.sweep();
     this.requests?.onLoaded();
     for (const { requests } of this.#options.peers.all()) requests?.follow();

@@ -1,0 +1,89 @@
+/**
+ * A decision gives one command to many runs (E470). However many it covers, it is one note:
+ *
+ *     decision/"<prefix>"/<id>             the decision, until all its runs have handled the command
+ *     decided/<id>/count/<partition>       how many runs have acted. It is committed with their results
+ *     decided/<id>/done/<partition>/<of>   where processes share the pipeline: this partition is finished
+ *     decided/<id>/over                    all are finished, so a repeat of the call only gets the count
+ */
+
+import { isoTime } from '../../kit/iso-time.ts';
+import type { Delivery } from '../contracts.ts';
+import type { LabelFilter } from '../labels/labels.ts';
+
+const REPLY_ID = 'decision:';
+/** How long a caller can still get the count. */
+const KEEP_MS = 86_400_000;
+
+export const DECISION_NOTES = { from: 'decision/', before: 'decision0', limit: Infinity } as const;
+
+export interface DecisionRequest {
+  readonly id: string;
+  readonly command: 'cancel' | 'retry';
+  readonly prefix: string;
+  /** Each selected run has one of these sets of labels. */
+  readonly where: readonly LabelFilter[];
+  /** The rest of the selection. Only the handler's view reads it. */
+  readonly filter: unknown;
+}
+
+export interface Decision extends DecisionRequest {
+  readonly atMs: number;
+  readonly topic: string;
+  readonly topicId?: string | undefined;
+  /** By partition: the offset of the first event that comes after the decision. */
+  readonly ends: Readonly<Record<string, number>>;
+  /** The ids of the tasks that the deciding process was running. They count as running, also after a crash or a failed attempt. */
+  readonly running: readonly string[];
+  /** The topic was replaced since, so only their times tell earlier runs from later ones. */
+  readonly hasMoved?: true;
+}
+
+/** A prefix may name a person. In this form, an erase of that key or prefix finds the note in the topic. */
+export function decisionNoteName({ prefix, id }: DecisionRequest): string {
+  return `${DECISION_NOTES.from}${JSON.stringify(prefix)}/${id}`;
+}
+
+export function progressNoteName(id: string, what: string): string {
+  return `decided/${id}/${what}`;
+}
+
+export function progressNote(name: string, partition: number, nowMs: number, text = '') {
+  return { type: 'note', partition, name, text, expiresMs: Math.ceil(nowMs + KEEP_MS) } as const;
+}
+
+export function countNotesOf(id: string) {
+  return { from: progressNoteName(id, 'count/'), before: progressNoteName(id, 'count0'), limit: Infinity };
+}
+
+/** Whether the key's tasks wait until the decision has reached the key. */
+export function barsTasksOf({ command, prefix, where }: DecisionRequest, key: string): boolean {
+  return command === 'cancel' && key.startsWith(prefix) && where.some(({ status }) => status === 'running');
+}
+
+export function isAfter({ ends }: Decision, { partition, offset }: Delivery): boolean {
+  return offset >= (ends[partition] ?? 0);
+}
+
+/** The command is a request, and the run replies whether it has acted. */
+export function commandOf(
+  { id, command, atMs }: Decision,
+  { topic, partition, key }: Pick<Delivery, 'topic' | 'partition'> & { readonly key: string },
+  data: object,
+): Delivery {
+  const event = {
+    specversion: '1.0',
+    id: `${id}/${key}`,
+    source: '/api',
+    type: `threadkeeper.run.${command}`,
+    time: isoTime(atMs),
+    partitionkey: key,
+    data,
+  } as const;
+  return { topic, partition, offset: -1, key, event, replyId: REPLY_ID + id };
+}
+
+/** The id of the decision that counts this reply. No caller waits for it. */
+export function decisionIdIn(replyId: string | undefined): string | undefined {
+  return replyId?.startsWith(REPLY_ID) ? replyId.slice(REPLY_ID.length) : undefined;
+}

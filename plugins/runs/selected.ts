@@ -1,0 +1,107 @@
+/** Says whether a cancel or a retry of a selection covers a run, and what the run checks again when it gets that command. */
+
+import type { Conditions } from './commands.ts';
+import { causeOf, type RunPosition, UNDO_OF } from './position.ts';
+import type { RunPhase, StepRecord, WorkflowRun } from './run-state.ts';
+
+/** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
+export const LABELS_OF_PHASE = {
+  waiting: { status: 'running' },
+  delayed: { status: 'running' },
+  running: { status: 'running' },
+  suspended: { status: 'running' },
+  held: { problem: true },
+  done: { status: 'done' },
+  failed: { status: 'failed' },
+  cancelled: { status: 'cancelled' },
+} as const satisfies Record<RunPhase, object>;
+
+/** A selection as the worker gets it. */
+export interface Selection {
+  readonly prefix: string;
+  /** Each selected run has one of these sets of labels. */
+  readonly where: readonly { readonly status?: string; readonly problem?: true }[];
+  readonly filter: RunFilter;
+}
+
+/** The times are those of a run's start. */
+export interface RunFilter extends Pick<Conditions, 'keepRunning' | 'undo' | 'version' | 'endsBackoff'> {
+  readonly status?: string | null | undefined;
+  readonly phase?: RunPhase | null | undefined;
+  readonly step?: string | null | undefined;
+  readonly error?: string | null | undefined;
+  readonly sinceMs?: number | null | undefined;
+  readonly untilMs?: number | null | undefined;
+  /** Only the runs whose holds advise this version. */
+  readonly retryVersion?: number | undefined;
+}
+
+export interface DecidedSelection extends Selection {
+  readonly command: 'cancel' | 'retry';
+  readonly atMs: number;
+  /** Its offsets no longer tell earlier runs from later ones. */
+  readonly hasMoved?: true;
+}
+
+/** The labels that all runs with this status or phase have. */
+export function labelsOf({ status, phase }: RunFilter): Selection['where'][number] | undefined {
+  if (status != null) return { status };
+  return phase == null ? undefined : LABELS_OF_PHASE[phase];
+}
+
+/** What a cancel covers by default. A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs. */
+export function cancelledStatuses(isJob: boolean | undefined): readonly string[] {
+  return isJob ? ['held', 'running'] : ['held', 'running', 'failed'];
+}
+
+export function hasLabels({ where }: Selection, status: string | undefined, hasProblem: boolean): boolean {
+  return where.some((one) => (one.status ?? status) === status && (!one.problem || hasProblem));
+}
+
+export function isInTime({ sinceMs, untilMs }: RunFilter, startedMs: number): boolean {
+  return startedMs >= (sinceMs ?? -1) && startedMs < (untilMs ?? Infinity);
+}
+
+/** Whether the filter asks for more than a run's labels tell. */
+export function needsPosition({ phase, step, error, retryVersion }: RunFilter): boolean {
+  return (phase ?? step ?? error ?? retryVersion) != null;
+}
+
+export function hasPosition(
+  { phase, step, error, retryVersion }: RunFilter,
+  key: string,
+  run: Pick<RunPosition, 'steps' | 'retryVersion'> & Pick<RunFilter, 'phase' | 'error'>,
+): boolean {
+  if (phase != null && run.phase !== phase) return false;
+  if (step != null && !run.steps.includes(step)) return false;
+  if (retryVersion !== undefined && run.retryVersion !== retryVersion) return false;
+  if (error == null) return true;
+  const texts = run.error == null ? [] : [run.error, causeOf(run.error, key)];
+  return texts.some((one) => one.toLowerCase().includes(error.toLowerCase()));
+}
+
+/** The run with the phase that it had at the decision. Its delay or its backoff may have ended since, as during downtime. */
+export function withPhaseAt(atMs: number, run: WorkflowRun): WorkflowRun {
+  if (run.phase !== 'waiting') return run;
+  const hadDelay = run.isJob === true && Number(run.event?.workflowdelayms) > 0;
+  const hasWaited = ({ error, startedAtMs }: StepRecord): boolean =>
+    error !== undefined || (hadDelay && startedAtMs > (run.startedAtMs ?? 0));
+  const waits = [run, ...run.steps.filter((step) => step.status === 'pending' && hasWaited(step))];
+  return waits.some(({ dueAtMs = 0 }) => dueAtMs > atMs) ? { ...run, phase: 'delayed' } : run;
+}
+
+/** @param status  that of the selected run */
+export function conditionsOf(filter: RunFilter, status: string | undefined): Conditions {
+  const { phase, step, undo, version, endsBackoff } = filter;
+  // A run that was selected as waiting may have begun by the time that its command arrives.
+  const keepRunning = filter.keepRunning || (phase != null && phase !== 'running' && phase !== 'held');
+  return {
+    status: (filter.status ?? phase) == null ? undefined : status,
+    keepRunning,
+    // The run checks only its steps, not its undos.
+    step: step == null || step.startsWith(UNDO_OF) ? undefined : step,
+    undo,
+    version,
+    endsBackoff,
+  };
+}

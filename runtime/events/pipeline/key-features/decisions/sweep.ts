@@ -1,0 +1,263 @@
+/**
+ * Brings one decision to the keys of this process's partitions (E470). It visits each key once: it asks the handler's view whether the
+ * key's run is selected, and if so, puts the command into the key's queue.
+ *
+ * It waits until the events before the decision are handled, and then visits the keys in order, a page at a time. A key that is about
+ * to change is visited early. So its command has the same place among its events, however long the sweep takes.
+ *
+ * Its position is not stored. The next sweep starts over, and no longer finds the runs that have taken their commands.
+ */
+
+import type { Delivery } from '../../../../../core/events/contracts.ts';
+import { type StateView, viewedKey } from '../../../../../core/events/entries/state-view.ts';
+import { StoredEntries } from '../../../../../core/events/entries/stored-entries.ts';
+import { commandOf, type Decision, decisionIdIn } from '../../../../../core/events/scheduling/decision.ts';
+import { parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
+import type { KeyStore } from '../../../../../core/events/state/key-store.ts';
+import { pageRange } from '../../../../../core/events/store/ordered-store.ts';
+import { messageOf } from '../../../../../core/kit/errors.ts';
+import { ownString } from '../../../../../core/kit/own-string.ts';
+import { backoffMs } from '../../../../../core/kit/retry.ts';
+import { instantOf, type Seams } from '../../../shared/seams.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
+import { latestTask, stageOf } from '../tasks/task-stage.ts';
+import type { Tasks } from '../tasks/tasks.ts';
+import { hasBacklog } from '../unhandled/stored-backlog.ts';
+import type { TaskBars } from '../unhandled/task-bars.ts';
+
+/** The event loop gets a turn after so many keys. */
+const PAGE_KEYS = 128;
+/** With so many uncommitted commands, the next page waits. */
+const OPEN_MAX = 384;
+const LOOKS = { delayMs: 5, maxDelayMs: 250 };
+/** After about four seconds, the log says why nothing moves. */
+const SLOW_LOOKS = 20;
+
+export interface SweepOptions {
+  readonly pipeline: string;
+  readonly intake: Intake;
+  readonly view: StateView | undefined;
+  readonly tasks: Tasks;
+  readonly bars: TaskBars;
+  readonly seams: Seams;
+  /** Whether the pipeline is paused, or erases keys. */
+  readonly isHeld: () => boolean;
+  /** Resolves at the sink's next change, or when it closes. */
+  readonly nextChange: () => Promise<void>;
+  readonly onChange: () => void;
+}
+
+export class Sweep {
+  decision: Decision;
+  readonly partitions: readonly number[];
+  /** Whether the events before the decision are handled. */
+  isCaughtUp = false;
+  readonly #options: SweepOptions;
+  readonly #stopping = new AbortController();
+  /** It has visited the keys up to `#after`, and those in `#early`. */
+  #after: string | null = null;
+  readonly #early = new Set<string>();
+  #hasVisitedAll = false;
+  /** The keys whose commands are not committed. */
+  readonly #open = new Set<string>();
+  /** By partition: where it ended when the sweep caught up. */
+  readonly #laterEnds = new Map<number, number>();
+  #hasWarned = false;
+
+  constructor(decision: Decision, partitions: readonly number[], options: SweepOptions) {
+    this.decision = decision;
+    this.partitions = partitions;
+    this.#options = options;
+  }
+
+  get signal(): AbortSignal {
+    return this.#stopping.signal;
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  /** Resolves once each selected run has handled its command. After an error, call it again. */
+  async run(): Promise<void> {
+    const { intake, tasks, seams, isHeld, onChange } = this.#options;
+    if (this.partitions.length === 0) return;
+    await this.#catchUp();
+    while (!this.#hasVisitedAll) {
+      await this.#until(() => this.#open.size < OPEN_MAX && !isHeld());
+      await intake.store.mirror.whenReady(() => this.#visitPage());
+      onChange();
+      await seams.clock.wait(0, this.signal);
+    }
+    tasks.startOver();
+    await this.#until(() => this.#open.size === 0);
+  }
+
+  /** Whether it has yet to visit this key, if that is in one of its partitions. */
+  awaits(key: string): boolean {
+    if (this.#hasVisitedAll || !key.startsWith(this.decision.prefix)) return false;
+    return (this.#after === null || key > this.#after) && !this.#early.has(key);
+  }
+
+  /** The key's events before the decision must be read. Call it inside a step of the store. */
+  visitEarly(key: string): void {
+    if (!this.awaits(key)) return;
+    this.#visit(key);
+    this.#early.add(ownString(key));
+    this.#options.bars.changed.add(key);
+  }
+
+  onFinished(key: string): void {
+    this.#open.delete(key);
+  }
+
+  /** Counts the selected runs among the committed ones of all partitions, and changes nothing. */
+  async count(): Promise<number> {
+    const { intake, seams } = this.#options;
+    let count = 0;
+    for (let after: string | null = null; ; await seams.clock.wait(0, this.signal)) {
+      const keys: readonly string[] = await intake.store.mirror.whenReady(() => {
+        const page = this.#pageAfter(after);
+        count += page.filter((key) => this.commandFor(key, []) !== null).length;
+        return page;
+      });
+      after = keys.at(-1) ?? null;
+      if (after === null) return count;
+    }
+  }
+
+  /** The partition of the key's record, or else of its events. Null if another process has it. */
+  partitionOf(key: string): number | null {
+    return this.#options.intake.partitionOf(this.homeOf(key));
+  }
+
+  homeOf(key: string): number {
+    const { intake, bars } = this.#options;
+    const stored = this.#read((records) => records.key(key));
+    return stored?.partition ?? intake.scheduler.queuedOf(key, 1)[0]?.partition ?? bars.unhandled.partitionOf(key);
+  }
+
+  /** Null unless the key's run is selected, once it has handled these events. */
+  commandFor(key: string, unhandled: readonly Delivery[]): Delivery | null {
+    const { intake } = this.#options;
+    const conditions = this.#read((records) => this.#askView(records, key, unhandled));
+    if (typeof conditions !== 'object') return null;
+    const partition = this.partitionOf(key) ?? this.homeOf(key);
+    const ends = { [partition]: this.decision.ends[partition] };
+    const readTo = this.#laterEnds.has(partition)
+      ? Math.max(this.#laterEnds.get(partition) ?? 0, intake.scheduler.timers.nextOf(partition))
+      : Number.MAX_SAFE_INTEGER;
+    return commandOf(this.decision, { topic: intake.topic.name, partition, key }, { ...conditions, ends, readTo });
+  }
+
+  #askView(records: KeyStore, key: string, unhandled: readonly Delivery[]): unknown {
+    const { pipeline, intake, view, tasks, seams } = this.#options;
+    let wasRunning: true | undefined;
+    const stageAtDecision = (name: string) => {
+      const stage = stageOf(tasks, intake, key, name);
+      if (stage !== 'begun' || !this.decision.running.includes(latestTask(intake, key, name)?.id ?? '')) return stage;
+      wasRunning = true;
+      return 'running';
+    };
+    const stored = viewedKey(key, parseKeyRecord(records.key(key)?.text ?? null), new StoredEntries(records, key));
+    const current = Object.assign(stored, {
+      pipeline: intake.pipeline,
+      pipelineNames: [pipeline, intake.pipeline],
+      nowMs: seams.clock.now(),
+      unhandled,
+      isBehind: false,
+      stageOf: stageAtDecision,
+    });
+    try {
+      const conditions = view?.read?.(current, { type: 'selected', decision: this.decision }).value;
+      return conditions && wasRunning ? { ...conditions, wasRunning } : conditions;
+    } catch (error) {
+      // A state that was edited by hand must not hold up the other keys. Any other error is the store's.
+      if (!(error instanceof TypeError)) throw error;
+      const which = `key ${JSON.stringify(key)}, whose run cannot be read: ${messageOf(error)}`;
+      if (!this.#hasWarned) seams.log.warn(`the ${this.decision.command} of a selection leaves out ${which}`);
+      this.#hasWarned = true;
+      return undefined;
+    }
+  }
+
+  #visitPage(): void {
+    const { tasks, isHeld } = this.#options;
+    if (this.signal.aborted || isHeld()) return;
+    if (this.#after === null) for (const { key } of tasks.attempts.running) this.visitEarly(key);
+    const keys = this.#pageAfter(this.#after);
+    for (const key of keys) {
+      if (!this.#early.delete(key)) this.#visit(key);
+      this.#after = key;
+    }
+    this.#hasVisitedAll = keys.length < PAGE_KEYS;
+  }
+
+  #pageAfter(after: string | null): readonly string[] {
+    const { prefix, where } = this.decision;
+    const range = pageRange({ prefix, after, limit: PAGE_KEYS });
+    const keys = this.#read(({ labels }) => where.flatMap((one) => labels.candidates(one, range)));
+    return [...new Set(keys)].sort().slice(0, PAGE_KEYS);
+  }
+
+  #visit(key: string): void {
+    const { intake, bars, seams } = this.#options;
+    if (!this.partitions.includes(this.partitionOf(key) ?? -1)) return;
+    const unhandled = bars.unhandled.queuedOf(key);
+    // An earlier sweep may have queued it, before a reload or a rebalance.
+    if (!unhandled.some(({ replyId }) => decisionIdIn(replyId) === this.decision.id)) {
+      const command = this.commandFor(key, unhandled);
+      if (command === null) return;
+      intake.scheduler.joinCommand(command, instantOf(seams.clock));
+    }
+    this.#open.add(key);
+  }
+
+  async #catchUp(): Promise<void> {
+    const { tasks, seams, isHeld, onChange } = this.#options;
+    for (let looks = 1; !this.isCaughtUp; looks += 1) {
+      await this.#until(() => !isHeld());
+      if (looks === SLOW_LOOKS)
+        seams.log.info(
+          `the ${this.decision.command} of a selection is stored. Its runs wait until the earlier events are handled`,
+        );
+      tasks.eager.storeAll();
+      onChange();
+      this.isCaughtUp = await this.#hasHandledEarlierEvents();
+      if (!this.isCaughtUp) await seams.clock.wait(backoffMs(LOOKS, looks), this.signal);
+    }
+  }
+
+  async #hasHandledEarlierEvents(): Promise<boolean> {
+    const { intake } = this.#options;
+    const ends: Record<number, number> = {};
+    for (const partition of this.partitions) {
+      const { unsettled, end, topicId } = await intake.subscription.offsetsOf(partition);
+      this.#followMove(topicId);
+      this.#laterEnds.set(partition, end);
+      ends[partition] = this.decision.ends[partition] ?? 0;
+      if (unsettled < ends[partition]) return false;
+    }
+    return !(await hasBacklog(intake, ends));
+  }
+
+  #followMove(topicId: string | undefined): void {
+    const { intake, seams } = this.#options;
+    const { decision } = this;
+    const isSame = decision.topic === intake.topic.name && topicId?.endsWith(decision.topicId ?? '') !== false;
+    if (isSame || decision.hasMoved) return;
+    this.decision = { ...decision, ends: {}, hasMoved: true };
+    seams.log.warn(
+      `the topic was replaced after the ${decision.command} of a selection, which therefore misses the starts that were unread then`,
+    );
+  }
+
+  async #until(holds: () => boolean): Promise<void> {
+    while (!this.signal.aborted && !holds()) await this.#options.nextChange();
+    this.signal.throwIfAborted();
+  }
+
+  #read<Result>(use: (records: KeyStore) => Result): Result {
+    return this.#options.intake.store.mirror.read(use);
+  }
+}
