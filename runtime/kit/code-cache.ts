@@ -23,7 +23,7 @@ import { runInThisContext, Script } from 'node:vm';
 const { createHash, randomUUID }: typeof import('node:crypto') = createRequire(process.execPath)('node:crypto');
 
 /** A script may first run while a test has fake timers on. */
-const { setTimeout } = timers;
+const { clearTimeout, setTimeout } = timers;
 
 /** The file has the length of its index in 4 bytes, the index as JSON, and the code of each script. */
 type CodeIndex = Record<string, readonly [digest: string, offset: number, length: number]>;
@@ -36,6 +36,7 @@ export class CodeCache {
   readonly #saveAfterMs: number;
   readonly #unsaved = new Map<string, { readonly source: string; readonly script: Script }>();
   readonly #kept: CodeFile | null;
+  #timer: NodeJS.Timeout | undefined;
 
   /** @param saveAfterMs  V8 compiles a function at its first call, so a later save keeps more */
   constructor(path: string, saveAfterMs: number) {
@@ -58,11 +59,18 @@ export class CodeCache {
     const [digest, code] = this.#kept.get(url) ?? [];
     const cachedData = code !== undefined && digest === digestOf(source, code) ? code : undefined;
     const script = new Script(source, { filename: url, cachedData });
-    if (script.cachedDataRejected !== false && this.#unsaved.set(url, { source, script }).size === 1) {
-      setTimeout(this.#save, this.#saveAfterMs).unref();
-      process.on('exit', this.#save);
+    if (script.cachedDataRejected !== false) {
+      this.#unsaved.set(url, { source, script });
+      this.#saveLater();
     }
     return script.runInThisContext();
+  }
+
+  /** Each new script postpones the save, so that it does not come in the middle of a slow start. */
+  #saveLater(): void {
+    if (this.#unsaved.size === 1) process.on('exit', this.#save);
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(this.#save, this.#saveAfterMs).unref();
   }
 
   /** If two threads save at once, a later start adds what is lost. */
