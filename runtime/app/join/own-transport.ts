@@ -18,13 +18,14 @@ import { inEmptyContext } from '../../kit/empty-context.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import { LAST_CALLS_MS, parseParams } from '../http/api-server.ts';
+import { eventsIn } from '../operations/param-fields.ts';
 import { type Stored, storedUntil } from '../operations/publish-queue.ts';
 import { OPERATIONS, type OperationName, type ParamsOf, type ResultOf } from '../operations/table.ts';
 import type { PublishCall, RequestLimits, RequestParams, Transport } from '../operations/transport.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import type { HttpTransport } from '../remote/http-transport.ts';
 import { errorOf, failureOf } from '../remote/messages.ts';
-import { eventsIn, REQUEST_PARAMS } from '../requests/remote-requests.ts';
+import { REQUEST_PARAMS } from '../requests/remote-requests.ts';
 import type { Runtime } from '../runtime.ts';
 
 const REPEATED = { isRepeated: true };

@@ -3,6 +3,8 @@
  */
 
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
+import { EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import { withRecordsJson } from '../../../core/events/envelope/record-json.ts';
 import type { RedriveFilter } from '../../../core/events/results/redrive.ts';
 import { derived, type Field, list, number, object, optional, text } from '../../../core/kit/fields.ts';
 import type { StartPosition } from '../../events/topics/groups/place.ts';
@@ -111,4 +113,10 @@ type Given<Values> = { readonly [Name in keyof Values]?: NonNullable<Values[Name
 export function given<Values extends object>(values: Values): Given<Values> {
   const entries = Object.entries(values).filter(([, value]) => value !== null && value !== undefined);
   return Object.fromEntries(entries) as Given<Values>;
+}
+
+/** Checked for each call, so that one wrong event does not fail the calls that came with it. */
+export function eventsIn(call: unknown, records: unknown): readonly EventInit[] {
+  if (!Array.isArray(call) || !call.every(isEventInit)) throw new EventFormatError(['expected an object with a type']);
+  return withRecordsJson(call, records);
 }

@@ -1,7 +1,7 @@
 /** The requests that carry the events of `connectRuntime`: publishes, requests, observers and consumers. */
 
-import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../../../core/events/envelope/envelope.ts';
-import { recordsJsonOf, withRecordJson, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
+import { type CloudEvent, isRecord } from '../../../core/events/envelope/envelope.ts';
+import { recordsJsonOf, withRecordJson } from '../../../core/events/envelope/record-json.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
@@ -18,7 +18,7 @@ import { followTopic } from '../../events/topics/consume/topic-follow.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { LATE_START } from '../observers/external-topics.ts';
 import { endOf } from '../observers/log-observers.ts';
-import { batchOf, count, eventInit, isEventInit, place } from '../operations/param-fields.ts';
+import { batchOf, count, eventInit, eventsIn, place } from '../operations/param-fields.ts';
 import type { Stored } from '../operations/publish-queue.ts';
 import {
   type DeliveriesPiece,
@@ -183,12 +183,6 @@ function takesEvents({ host: { refusesCalls, pipelines }, isOwnCall }: Context, 
   if (!refusesCalls) return true;
   const isHandling = pipelines.status().pipelines.some(hasCalls);
   return isHandling && (isOwnCall === true || !pipelines.isInMemory(name)) && pipelines.admits(name, 'publish');
-}
-
-/** Checked for each call, so that one wrong event does not fail the calls that came with it. */
-export function eventsIn(call: unknown, records: unknown): readonly EventInit[] {
-  if (!Array.isArray(call) || !call.every(isEventInit)) throw new EventFormatError(['expected an object with a type']);
-  return withRecordsJson(call, records);
 }
 
 async function* eventsOf(
