@@ -24,7 +24,7 @@ import type { KeepTimes } from './record.ts';
 import { attemptsOf } from './reports.ts';
 import { cronOptionsOf, faultInSchedule, type JobSchedule } from './schedule.ts';
 import type { Rules } from './turn.ts';
-import { viewOf } from './view.ts';
+import { expiryOf, viewOf } from './view.ts';
 
 const TIMEOUT_MS = 3_600_000;
 /** The handler's timeout also limits its own work, so a shorter one applies only to the task. */
@@ -70,7 +70,10 @@ export interface JobOptions<
   Result = unknown,
   Added = unknown,
 > extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs' | 'run'> {
-  /** How long an ended job is kept, or that time for each outcome. A cancelled job counts as `done`. Default: a week. */
+  /**
+   * How long an ended job is kept, or that time for each outcome. It may be `Infinity`. A cancelled job counts as `done`. If you lower
+   * it, that also covers the jobs that have already ended. Default: a week.
+   */
   readonly keepMs?: number | { readonly done?: number | undefined; readonly failed?: number | undefined };
   /**
    * Ordinary code, which runs at least once, and returns JSON. Its context's `get` reads live configuration. A process that only adds
@@ -126,20 +129,30 @@ export function defineJob<
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
     schedules: cronOptionsOf(definition.schedule, startOn),
-    view: { ...viewOf(rules), ...readsOf(readerOf(rules)), attempts: attemptsOf(name) },
+    view: {
+      ...viewOf(rules),
+      ...readsOf(readerOf(rules)),
+      attempts: attemptsOf(name),
+      expiry: expiryOf(rules, keepTimesOf(definition, Infinity)),
+    },
     create: (options: Options, context: HandlerContext) => {
       if (definition.run === undefined) throw new TypeError(`job ${name} needs a function run`);
       return new JobHandler(withOptions(options), context);
     },
   };
-  return runPluginOf(definition, handler, { isJob: true, moreOptions: ['timeoutMs', 'ifOpen', 'schedule'] });
+  return runPluginOf(definition, handler, {
+    isJob: true,
+    settings: { name, startOn, ifOpen },
+    moreOptions: ['timeoutMs', 'ifOpen', 'schedule'],
+  });
 }
 
 type OwnOptions = Pick<JobOptions, 'retry' | 'keepMs' | 'timeoutMs' | 'ifOpen'>;
 
-function keepTimesOf({ keepMs = WEEK_MS }: OwnOptions): KeepTimes {
+function keepTimesOf(options: OwnOptions, defaultMs = WEEK_MS): KeepTimes {
+  const { keepMs = defaultMs } = options;
   if (typeof keepMs !== 'object') return { done: keepMs, failed: keepMs };
-  return { done: keepMs?.done ?? WEEK_MS, failed: keepMs?.failed ?? WEEK_MS };
+  return { done: keepMs?.done ?? defaultMs, failed: keepMs?.failed ?? defaultMs };
 }
 
 function faultIn(options: OwnOptions): string | null {

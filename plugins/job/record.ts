@@ -148,7 +148,7 @@ export type KeepTimes = Readonly<Record<'done' | 'failed', number>>;
 
 /** `continue` ends a delay, `forget` removes the key, and `expire` removes the outcomes of replaced jobs. */
 export function timersOf(record: JobRecord, keepMs: KeepTimes): Record<string, TimerSetting | null> {
-  const at = (ms: number | undefined) => (ms === undefined ? null : { at: ms });
+  const at = (ms: number | undefined) => (ms === undefined || ms === Infinity ? null : { at: ms });
   return {
     continue: at(record.job?.dueAtMs),
     forget: at(forgetAtMs(record, keepMs)),

@@ -9,7 +9,7 @@ import { apply } from './apply.ts';
 import { heapBytesOf, valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
 import { isRetried, type Phase, statusOf } from './phases.ts';
-import { type Job, type JobRecord, shownRefusal, TASKS } from './record.ts';
+import { forgetAtMs, type Job, type JobRecord, type KeepTimes, shownRefusal, TASKS } from './record.ts';
 import { storeRepair } from './repair.ts';
 import { isStoredRecord } from './stored.ts';
 import type { Rules } from './turn.ts';
@@ -27,6 +27,17 @@ export function viewOf(rules: Rules): StateView {
     },
     store: (shown, key) => storeRepair(shown, key, rules),
     bytesOf: (state) => (isStoredRecord(state) ? heapBytesOf(state) : 6 * Number(propertiesOf(state).bytes ?? 0)),
+  };
+}
+
+export function expiryOf(rules: Rules, keepMs: KeepTimes) {
+  return {
+    timer: 'forget',
+    keepMs,
+    dueMsOf(key: ViewedKey): number | undefined {
+      const record = committedRecord(rules, key);
+      return record && forgetAtMs(record, keepMs);
+    },
   };
 }
 

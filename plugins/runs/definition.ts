@@ -12,6 +12,7 @@ import {
   warnOfUnknownOptions,
   type ZnodeDefinition,
 } from '../../core/hooks/index.ts';
+import type { ReadSettings } from './absent-queue.ts';
 import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 
@@ -42,7 +43,10 @@ export interface RunSettings<Topic extends TopicRef, Options, Input>
   readonly input?: Input;
   /** The type of the event that starts a run. Each key has one run. Default `start`. */
   readonly startOn?: string;
-  /** How long an ended run is kept, and an event for a run that has not started. Default: a week. */
+  /**
+   * How long an ended run is kept, and an event for a run that has not started. With `Infinity`, such an event waits for a week. If you
+   * lower it, that also covers the runs that have already ended. Default: a week.
+   */
   readonly keepMs?: number;
   /** Defaults for the options of every step. */
   readonly retry?: StepRetry;
@@ -72,6 +76,8 @@ export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
     readonly isJob: true | undefined;
     /** @internal False for a job that this process can only add. */
     readonly hasRun?: boolean;
+    /** @internal For a worker that lacks this definition. */
+    readonly settings?: ReadSettings;
     /** Only for the compiler. */
     readonly types?: { readonly data: Data; readonly result: Result };
   };
@@ -107,6 +113,7 @@ export function faultInSettings({
 }
 
 export function faultInKeepMs(keepMs: number): string | null {
+  if (keepMs === Infinity) return null;
   return keepMs > 0 ? faultInNumbers({ keepMs }) : `needs a keepMs above 0, found ${keepMs}`;
 }
 
@@ -120,11 +127,15 @@ export function schemasOf({ topic, input }: Settings<unknown>): Record<'input' |
 export function runPluginOf<Options, Data, Result>(
   definition: Settings<Options>,
   own: Omit<HandlerDefinition<Options>, 'name'> & { readonly concurrency: number },
-  { isJob, moreOptions }: { readonly isJob?: true; readonly moreOptions: readonly string[] },
+  {
+    isJob,
+    moreOptions,
+    settings,
+  }: { readonly isJob?: true; readonly moreOptions: readonly string[]; readonly settings: ReadSettings },
 ): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
-  const runs = { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined };
+  const runs = { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined, settings };
   const startRules: StartRules = { startOn, runs, restarts: Boolean(isJob ?? definition.restart) };
   const view = own.view && { ...own.view, startRules };
   const handler = defineHandler<Options>({

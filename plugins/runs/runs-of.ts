@@ -9,6 +9,7 @@ import {
   type StreamHold,
   type TopicRef,
 } from '../../core/hooks/index.ts';
+import { type AbsentMethods, AbsentQueue } from './absent-queue.ts';
 import {
   type CancelOptions,
   check,
@@ -72,7 +73,7 @@ interface TopologyMethods {
 
 /** What `runsOf` returns. */
 export class Runs<Data = unknown, Result = unknown> {
-  readonly #runtime: RunsRuntime & TopologyMethods;
+  readonly #runtime: RunsRuntime & TopologyMethods & AbsentMethods;
   readonly #queries: RunQueries;
   readonly #definition: Definition;
   readonly #pipeline: string;
@@ -174,6 +175,12 @@ export class Runs<Data = unknown, Result = unknown> {
     });
   };
 
+  /** @throws the error, unless it says that the worker lacks this pipeline */
+  #absent(error: unknown): AbsentQueue {
+    const names = { pipeline: this.#pipeline, topic: this.#topic };
+    return new AbsentQueue(this.#runtime, names, this.#definition.runs?.settings, error);
+  }
+
   /** Emits what `get` returns, and then each change. */
   get$(key: string): Observable<WorkflowRun<Result> | undefined> {
     return this.#queries.run$(key) as Observable<WorkflowRun<Result> | undefined>;
@@ -219,7 +226,10 @@ export class Runs<Data = unknown, Result = unknown> {
       checkSelection('cancel', withoutUndo(which), ['keepRunning', 'undo']);
       checkPrefix('cancel', which);
       const usual = cancelledStatuses(this.#definition.runs?.isJob);
-      return await commandAll(this.#queries, COMMANDS.cancel, { ...which, ...options }, usual);
+      const selection = { ...which, ...options };
+      return await commandAll(this.#queries, COMMANDS.cancel, selection, usual).catch((error: unknown) =>
+        this.#cancelAbsent(error, selection),
+      );
     }
     const to = { pipeline: this.#pipeline };
     await this.#storeForRun(eventOf(which, COMMANDS.cancel, { ...options, to }));
@@ -229,6 +239,14 @@ export class Runs<Data = unknown, Result = unknown> {
       if (propertiesOf(error).name === 'RangeError' && !(await this.#queries.isAwaited())) throw error;
     });
     return undefined;
+  }
+
+  #cancelAbsent(error: unknown, which: RunSelection & CancelOptions): Promise<number> {
+    const { phase, undo } = which;
+    // A run that was selected as waiting may begin in a worker that arrives meanwhile.
+    const keepRunning = which.keepRunning || (phase !== undefined && phase !== 'held');
+    const data = { keepRunning, undo, to: { pipeline: this.#pipeline } };
+    return this.#absent(error).cancel(which, (key) => this.#store(this.#topic, eventOf(key, COMMANDS.cancel, data)));
   }
 
   /**
@@ -266,7 +284,16 @@ export class Runs<Data = unknown, Result = unknown> {
     which: RunSelection & { readonly after?: string | undefined } = {},
   ): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun<Result> }> {
     checkSelection('list', which, ['after']);
-    yield* select(this.#queries, 'run', which) as AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
+    type Listed = AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
+    let { after } = which;
+    try {
+      for await (const one of select(this.#queries, 'run', which) as Listed) {
+        after = one.key;
+        yield one;
+      }
+    } catch (error) {
+      yield* this.#absent(error).list({ ...which, after }) as Listed;
+    }
   }
 
   /** Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog. */
@@ -276,6 +303,15 @@ export class Runs<Data = unknown, Result = unknown> {
   async counts(options?: { readonly by: 'phase' }): Promise<RunCounts> {
     const { by } = propertiesOf(options);
     if (by !== undefined && by !== 'phase') throw new RangeError(`counts can count by phase, found ${String(by)}`);
+    try {
+      return await this.#count(by);
+    } catch (error) {
+      const { suspended, ...counts } = await this.#absent(error).counts();
+      return { ...counts, ...(by === 'phase' && { suspended }) };
+    }
+  }
+
+  async #count(by: 'phase' | undefined): Promise<RunCounts> {
     const counts = await countWork(this.#runtime, this.#pipeline, { isJob: this.#definition.runs?.isJob });
     if (by === undefined) return counts;
     const byPhase = { ...counts, suspended: 0 };
@@ -288,18 +324,30 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** No step starts until `resume`, also after a restart. Starts, cancels and reads continue. */
   async pause(): Promise<void> {
-    await this.#runtime.pause(this.#pipeline, { only: 'tasks' });
+    try {
+      await this.#runtime.pause(this.#pipeline, { only: 'tasks' });
+    } catch (error) {
+      await this.#absent(error).setPaused(true);
+    }
   }
 
   /** Ends a pause. */
   async resume(): Promise<void> {
-    await this.#runtime.resume(this.#pipeline);
+    try {
+      await this.#runtime.resume(this.#pipeline);
+    } catch (error) {
+      await this.#absent(error).setPaused(false);
+    }
   }
 
   /** Whether it is paused: by `pause`, on the web page, or with its whole pipeline. */
   async isPaused(): Promise<boolean> {
-    const { state, tasks } = await this.#runtime.statusOf(this.#pipeline);
-    return state === 'paused' || tasks?.isPaused === true;
+    try {
+      const { state, tasks } = await this.#runtime.statusOf(this.#pipeline);
+      return state === 'paused' || tasks?.isPaused === true;
+    } catch (error) {
+      return await this.#absent(error).isPaused();
+    }
   }
 
   /** Emits what the run's steps `write`, from its start, and last its status. Then it completes. */

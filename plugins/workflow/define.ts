@@ -18,6 +18,7 @@ import { readsOf } from '../runs/reader.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
 import type { FullContext, LiveContext, ProvidedContext, RunContext, WorkflowContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
+import { expiryOf } from './life/expiry.ts';
 import { readerOf } from './reader.ts';
 import type { Workflow } from './replay/replay.ts';
 import { attemptsOf } from './reports.ts';
@@ -111,17 +112,19 @@ export function defineWorkflow<
     onFailure: definition.onFailure && ((error, event, call) => definition.onFailure?.(error, event as never, call)),
     run: (event, context) => definition.run(event as never, { options: given, ...context }),
   });
+  const settings = { name, startOn, cancelOn, version, restart };
   const handler = {
     concurrency: 100,
     state: RUN_SCHEMA,
     view: {
       ...RUN_VIEW,
       attempts: attemptsOf(name),
-      ...readsOf(readerOf({ name, startOn, cancelOn, version, restart })),
+      expiry: expiryOf(definition.keepMs),
+      ...readsOf(readerOf(settings)),
     },
     create: (given: Options, context: HandlerContext) => new WorkflowHandler(workflow(given), context),
   };
-  return runPluginOf(definition, handler, { moreOptions: ['version', 'cancelOn', 'restart'] });
+  return runPluginOf(definition, handler, { settings, moreOptions: ['version', 'cancelOn', 'restart'] });
 }
 
 function faultIn({

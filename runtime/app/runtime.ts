@@ -39,6 +39,7 @@ import type { OpenConsumers } from '../events/topics/consume/open-consumers.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { Observable } from '../kit/rxjs.ts';
 import type { MomentKeeper } from './backup/moment.ts';
+import type { AbsentRuns } from './catalog/absent-runs.ts';
 import type { Comparison } from './catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
 import type { LoadedConfig } from './config/load.ts';
@@ -174,6 +175,11 @@ export class Runtime extends CoordinatedOperations {
   /** @internal What it serves to the coordinators of all processes. */
   coordination(): Promise<RuntimeCoordination> {
     return this.#parts.ensemble.coordination();
+  }
+
+  /** @internal */
+  async absentRuns(): Promise<AbsentRuns> {
+    return await this.#startedCatalog.absentRuns(this.pipelines);
   }
 
   /** @internal */

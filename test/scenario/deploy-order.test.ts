@@ -4,6 +4,7 @@ import { type App, defineApp, joinRuntime, start } from 'threadkeeper';
 import { defineHandler, type Plugin } from 'threadkeeper/plugin';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { formatStatus } from '../../runtime/app/cli/status.ts';
+import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { PAYMENT } from '../support/schemas.ts';
@@ -24,6 +25,7 @@ const visits = defineHandler({
   state: true,
   create: () => ({ handle: (_event, { state = 0 }) => ({ state: Number(state) + 1, reply: Number(state) + 1 }) }),
 });
+const NO_RUNS = { waiting: 0, delayed: 0, running: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
 const VISIT = { type: 'visit', partitionkey: 'ada' };
 
 let folder: TemporaryDirectory;
@@ -93,6 +95,70 @@ t(
   },
 );
 
+t('you can count, list, pause and empty a missing queue, and all of that holds when it returns', async () => {
+  const ran: unknown[] = [];
+  const run = ({ data }: { readonly data?: unknown }): void => {
+    ran.push(data);
+    if (data === 'bad') throw new Error('bad');
+  };
+  const old = defineJob({ name: 'old', topic: 'work', retry: { attempts: 1 }, run });
+  const work = defineJob({ name: 'work', run });
+  const first = runsOf(await deploy([mail, old]), old);
+  for (const key of ['bad', 'good']) await first.result((await first.start(key, { key })).key).catch(() => {});
+  await first.pause();
+  await first.start('x'.repeat(300_000), { key: 'large' });
+  await first.start('later', { key: 'later', delayMs: 3_600_000 });
+  await (await deploy([mail, work], { pipelines: [{ name: 'work', formerly: 'old' }] })).catchUp('work');
+
+  const jobs = runsOf(await deploy([mail]), work);
+  for (const data of ['draft', 'final']) await jobs.start(data, { key: 'new' });
+  assert.equal(await jobs.counts(), { ...NO_RUNS, waiting: 2, delayed: 1, done: 1, failed: 1 });
+  const waiting = await collect(jobs.list({ phase: 'waiting' }));
+  assert.equal(
+    waiting.map(({ run }) => run.event?.data),
+    ['x'.repeat(300_000), 'final'],
+  );
+  assert.equal(
+    (await collect(jobs.list({ prefix: 'la', after: 'large' }))).map(({ key }) => key),
+    ['later'],
+  );
+  assert.is(await jobs.isPaused(), true);
+  await jobs.resume();
+  assert.is(await jobs.isPaused(), false);
+  assert.equal([await jobs.cancel({ keepRunning: true }), await jobs.cancel({})], [3, 0]);
+  assert.is(await jobs.cancel({ phase: 'failed' }), 1);
+  await jobs.start('after', { key: 'after' });
+  assert.equal(await jobs.counts(), { ...NO_RUNS, waiting: 1, done: 1, cancelled: 4 });
+
+  const back = runsOf(await deploy([mail, work]), work);
+  await back.result('after');
+  await app?.catchUp('work');
+  assert.equal(ran, ['bad', 'good', 'after']);
+  await eventually(async () => (await back.counts()).cancelled === 4);
+});
+
+t('the runs of a missing workflow keep their phases, and a cancel ends them once it returns', async () => {
+  await runsOf(await deploy([mail, order]), order).start(undefined, { key: 'old' });
+  await app?.catchUp('order');
+  const orders = runsOf(await deploy([mail]), order);
+  await orders.start(undefined, { key: 'new' });
+  assert.equal(await orders.counts({ by: 'phase' }), { ...NO_RUNS, waiting: 1, suspended: 1 });
+  assert.equal([await orders.cancel({}), await orders.cancel({})], [2, 0]);
+  const back = runsOf(await deploy([mail, order]), order);
+  for (const key of ['old', 'new']) await assert.rejects(back.result(key), /is cancelled/);
+});
+
+t('a queue that nobody has used is empty and arrives paused, but a wrong pipeline name is refused', async () => {
+  const worker = await deploy([mail]);
+  const jobs = runsOf(worker, extra);
+  assert.equal([await jobs.counts(), await collect(jobs.list()), await jobs.cancel({})], [NO_RUNS, [], 0]);
+  await jobs.pause();
+  const wrong = runsOf(worker, mail, { pipeline: 'typo' });
+  await assert.rejects(wrong.counts(), /there is no pipeline typo/);
+  await assert.rejects(wrong.pause(), /there is no pipeline typo/);
+  assert.is(await runsOf(await deploy([mail, extra]), extra).isPaused(), true);
+});
+
 t('a removal beside an addition is refused only if open work or state would be left, and formerly helps', async () => {
   const first = await deploy([mail, trial, visits]);
   await finish(first, trial);
@@ -143,7 +209,15 @@ for (const first of ['no worker', 'an older worker', 'an older worker on Kafka']
     await assert.rejects(runsOf(web, defineJob({ name: 'typo' })).send('100', 'note'), /there is no topic typo/);
     await declared.send('100', 'note');
     await declared.cancel('100');
-    if (first !== 'no worker') await assert.rejects(declared.get('200'), /no pipeline pay.*starts are stored/);
+    if (first !== 'no worker') {
+      await assert.rejects(declared.get('200'), /no pipeline pay.*starts are stored/);
+      await declared.start({ cents: 300 }, { key: '300' });
+      assert.is(await declared.cancel({ prefix: '3' }), 1);
+      assert.equal(await declared.counts(), { ...NO_RUNS, waiting: 1, cancelled: 2 });
+      await declared.pause();
+      assert.is(await declared.isPaused(), true);
+      await declared.resume();
+    }
 
     const pay = defineJob({ name: 'pay', input: PAYMENT, run: (event) => [event.data.euros, 'awaitedby' in event] });
     const worker = await deploy([mail, pay], config);

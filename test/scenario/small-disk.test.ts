@@ -119,6 +119,18 @@ t('a full disk refuses new events, but lets the app start, finish its backlog an
   await eventually(() => statusOf(runtime, 'feed')?.generated === 5);
 });
 
+t('a lower keepMs deletes ended jobs while the disk is full', async () => {
+  const deploy = async (keepMs: number) => {
+    const handler = defineJob({ name: 'mail', keepMs, run: () => 'sent' });
+    return runsOf(await begin({ pipelines: [{ name: 'mail', topic: 'mail', handler }] }), handler);
+  };
+  const before = await deploy(DAY_MS);
+  await Promise.all(Array.from({ length: 100 }, async () => before.result((await before.start('x'.repeat(5000))).key)));
+  level = 'tight';
+  const after = await deploy(1);
+  await eventually(async () => (await after.counts()).done === 0);
+});
+
 t('an erase that finds no space at all says what to do, and can be repeated', async () => {
   const runtime = await begin({ pipelines: [COUNTER] });
   await runtime.publish('counts', numbered(0, 2, 1));

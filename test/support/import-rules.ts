@@ -67,7 +67,7 @@ const PIPELINE_FOLDERS = Object.entries({
   'event-path':
     'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
   'key-features':
-    'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts',
+    'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts keep-times.ts',
   running: 'sink requests.ts lifecycle',
   operations: 'reload maintenance keys',
 }).flatMap(([group, names]) => names.split(' ').map((name) => `${group}/${name}`));
@@ -118,6 +118,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     from: `runtime/app/requests/${name}.ts`,
     areas: [...runtime('app').areas, 'plugins/runs/'],
   })),
+  // No definition brings the view of a queue that the code lacks.
+  {
+    ...runtime('app'),
+    from: 'runtime/app/catalog/absent-runs.ts',
+    areas: [...runtime('app').areas, 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'],
+  },
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/runs/retry-run.ts', areas: [...RUNS, 'plugins/job/phases.ts'], packages: [], node: false },
   { from: 'plugins/runs/', areas: RUNS, packages: ['rxjs'], node: true },

@@ -89,6 +89,17 @@ export interface StateView {
   onErasedRequest?(data: unknown): EmittedEvent | undefined;
   /** @internal Set for jobs and workflows, whose own calls are bookkeeping, and whose tasks call the user's code. */
   readonly attempts?: RunAttempts;
+  /** @internal Set for jobs and workflows. */
+  readonly expiry?: RunExpiry;
+}
+
+/** When ended runs are deleted. A time that the definition does not set counts as Infinity, so that a default deletes nothing early. */
+export interface RunExpiry {
+  /** The name of the timer that deletes a run. */
+  readonly timer: string;
+  readonly keepMs: Readonly<Record<'done' | 'failed', number>>;
+  /** When that timer is due by these times. Undefined unless the key's run has ended. */
+  dueMsOf(key: ViewedKey): number | undefined;
 }
 
 interface RunAttempts {

@@ -239,7 +239,7 @@ export function timerIn({ type, data }: CloudEvent): KeyTimer | null {
 }
 
 /** The last moment that RFC 3339 can write. */
-const TIME_MAX_MS = 253_402_300_799_999;
+export const TIME_MAX_MS = 253_402_300_799_999;
 
 function parseTimer(name: string, setting: unknown, nowMs: number): KeyTimer {
   const { afterMs, at, data } = isRecord(setting) ? setting : { afterMs: null, at: null, data: null };

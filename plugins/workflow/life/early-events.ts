@@ -1,6 +1,7 @@
 /** The events that a key keeps until a `waitFor` takes them: how many, and for how long. */
 
 import type { CloudEvent } from '../../../core/hooks/index.ts';
+import { WEEK_MS } from '../../runs/definition.ts';
 import { UsageError } from '../../runs/errors.ts';
 import { copyOf } from '../../runs/values.ts';
 import type { StoredEvent } from '../stored/records.ts';
@@ -79,7 +80,9 @@ export function keepEvent(run: Run, event: CloudEvent, storedAtMs: number): Stor
 /** Drops the expired events and refusal of a key without a run, and sets a timer for the next expiry. */
 export function expireEarlyEvents(turn: Turn): void {
   const { run, timers } = turn;
-  const { cancelOn, keepMs } = turn.workflow;
+  const { cancelOn } = turn.workflow;
+  // Otherwise events for keys that never start would pile up.
+  const keepMs = turn.workflow.keepMs === Infinity ? WEEK_MS : turn.workflow.keepMs;
   const endOf = ({ atMs, event }: StoredEvent) =>
     atMs + Math.min(keepMs, event.type === cancelOn ? CANCEL_KEEP_MS : keepMs);
   for (const early of run.early.values()) if (endOf(early) <= run.nowMs) drop(turn, early);
@@ -105,7 +108,8 @@ export function takeEarlyCancel(turn: Turn, startMs: number): boolean {
 
 function drop({ run, workflow, warn }: Turn, early: StoredEvent): void {
   const { type } = early.event;
-  const why = type === workflow.cancelOn ? 'a cancel counts for an hour at most' : 'no run has started within keepMs';
+  const limit = workflow.keepMs === Infinity ? 'a week' : 'keepMs';
+  const why = type === workflow.cancelOn ? 'a cancel counts for an hour at most' : `no run has started within ${limit}`;
   run.removeEarly(early);
   warn(`expired ${type}`, `early event ${JSON.stringify(type)} is dropped: ${why}`);
 }

@@ -12,6 +12,7 @@ import { type HandlerCall, inputOf } from '../inputs.ts';
 import { noteRefusal } from '../stored/transitions.ts';
 import { endBackoffs, obey } from './commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
+import { forgetAfter } from './expiry.ts';
 import { obeyParent } from './parent.ts';
 import { proceed } from './proceed.ts';
 import { rememberEvent, skipRepeat } from './repeats.ts';
@@ -45,7 +46,7 @@ export function takeRefusedStart(turn: Turn, error: unknown): void {
   if (!showsRefusal(head)) return;
   turn.hasReplaced = true;
   if (phase === 'empty') expireEarlyEvents(turn);
-  else turn.timers.forget = { afterMs: turn.workflow.keepMs };
+  else turn.timers.forget = forgetAfter(turn.workflow.keepMs);
 }
 
 export function reportIgnored({ type }: CloudEvent, warn: Warn): void {

@@ -11,6 +11,7 @@ import type { StoredStep } from '../stored/records.ts';
 import { confirmCancel, endRound, endRun, withdrawCancel } from '../stored/transitions.ts';
 import { applyRetry } from './commands.ts';
 import { conclude, dropForgotten } from './conclude.ts';
+import { forgetAfter } from './expiry.ts';
 import { awaitsOnFailure } from './on-failure.ts';
 import { beginNextRound } from './rounds.ts';
 import { awaitsReply, reportOutliving, reportUnread, stopStep } from './stop.ts';
@@ -113,6 +114,6 @@ function end(turn: Turn): void {
     return;
   }
   reportUnread(turn);
-  turn.timers.forget = { afterMs: turn.workflow.keepMs };
+  turn.timers.forget = forgetAfter(turn.workflow.keepMs);
   turn.answer();
 }

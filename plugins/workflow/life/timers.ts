@@ -7,6 +7,7 @@ import { noteDeadTimer, passTimer } from '../old-rules/dead-letter.ts';
 import { isStartedChild, leaveChild } from '../steps/child.ts';
 import { obey } from './commands.ts';
 import { expireEarlyEvents } from './early-events.ts';
+import { forgetAfter } from './expiry.ts';
 import { lookForNewerCode } from './newer-runs.ts';
 import { proceed } from './proceed.ts';
 import type { Turn } from './turn.ts';
@@ -22,7 +23,7 @@ export async function takeTimer(turn: Turn, timer: Timer, command: Command | nul
   if (head.status === 'running') return await proceed(turn);
   // A repair has ended the run.
   const { endedAtMs = nowMs } = head;
-  turn.timers.forget = { at: endedAtMs + turn.workflow.keepMs };
+  turn.timers.forget = forgetAfter(turn.workflow.keepMs, endedAtMs);
   turn.answer();
 }
 

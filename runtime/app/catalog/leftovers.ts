@@ -70,6 +70,21 @@ async function countUnsettled(
   group: string,
   isCounted: (delivery: Delivery) => boolean = () => true,
 ): Promise<{ readonly count: number; readonly hasRead: boolean }> {
+  const { deliveries, hasRead } = await readUnsettled(znodes, topic, group);
+  let count = 0;
+  for await (const some of deliveries) {
+    count += some.filter(isCounted).length;
+    if (count >= COUNTED_MAX) break;
+  }
+  return { count: Math.min(count, COUNTED_MAX), hasRead };
+}
+
+/** The events that a group has not finished, and whether it has finished any. */
+export async function readUnsettled(
+  znodes: EventZnodes,
+  topic: StoredTopic,
+  group: string,
+): Promise<{ readonly deliveries: AsyncIterable<readonly Delivery[]>; readonly hasRead: boolean }> {
   const paths = Array.from({ length: topic.partitions }, (_, partition) => `${topic.offsetsPath(group)}/${partition}`);
   await topic.saveOffsets?.(group);
   const found = await znodes.readMany(paths);
@@ -78,13 +93,12 @@ async function countUnsettled(
   );
   const isSettled = ({ partition, offset }: Delivery): boolean =>
     positions[partition]?.ahead.some(([first, next]) => offset >= first && offset < next) === true;
-  let count = 0;
-  for await (const deliveries of topic.readFrom(positions.map(({ offset }) => offset))) {
-    count += deliveries.filter((delivery) => !isSettled(delivery) && isCounted(delivery)).length;
-    if (count >= COUNTED_MAX) break;
+  async function* read(): AsyncIterable<readonly Delivery[]> {
+    for await (const some of topic.readFrom(positions.map(({ offset }) => offset)))
+      yield some.filter((delivery) => !isSettled(delivery));
   }
   const hasRead = positions.some(({ offset, ahead }) => offset + ahead.length > 0);
-  return { count: Math.min(count, COUNTED_MAX), hasRead };
+  return { deliveries: read(), hasRead };
 }
 
 /** The topics that only this pipeline writes. */

@@ -30,6 +30,7 @@ import { FORGOTTEN_PATH, type ForgottenReplier, withForgotten } from '../../../c
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { changeMoves } from '../../events/move/stored-moves.ts';
 import { type Config, withStoredNames } from '../../events/pipeline/base/config/pipeline-config.ts';
+import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import {
   ADMITTED,
   type Admission,
@@ -46,6 +47,7 @@ import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
 import { PROCESSES_PATH, parseFacts } from '../processes/process-facts.ts';
 import { absentTopicsOnKafka } from './absent-pipelines.ts';
+import type { AbsentRuns } from './absent-runs.ts';
 import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
@@ -142,6 +144,11 @@ export class PipelineCatalog implements CatalogAccess {
     if (!isAwaited) await toLog();
     this.#unread?.onPublished(topic);
     this.#waiting.onPublished(topic, { isAwaited });
+  }
+
+  async absentRuns(pipelines: Pipelines): Promise<AbsentRuns> {
+    const { AbsentRuns } = await import('./absent-runs.ts');
+    return new AbsentRuns(pipelines, await this.#topics(this.#config, this.#closing.signal), this.#options.seams);
   }
 
   absentTopicsOnKafka(): Promise<readonly string[]> {

@@ -3,6 +3,7 @@
 import type { Observable } from 'rxjs';
 import type { Fields, ValuesOf } from '../../../core/kit/fields.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import type { AbsentRuns } from '../catalog/absent-runs.ts';
 import type { ZnodeHost } from '../coordination/znode-host.ts';
 import type { AllProcesses } from '../processes/all-processes.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
@@ -18,6 +19,8 @@ export interface OperationHost {
   status(): Promise<RuntimeStatus>;
   /** It loads with the first call. */
   znodeHost(): Promise<ZnodeHost>;
+  /** @internal A test's pipelines store nothing for a job that they lack. */
+  absentRuns?(): Promise<AbsentRuns>;
 }
 
 /** A parameter that may be undefined can be left out. */

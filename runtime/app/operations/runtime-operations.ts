@@ -40,7 +40,7 @@ import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
-export interface RuntimeOperations extends Omit<Operations, `peek${string}` | 'commandRun' | 'commandRuns'> {}
+export interface RuntimeOperations extends Omit<Operations, `peek${string}` | 'pauseAbsent' | `commandRun${string}`> {}
 
 /** Only `runsOf` passes it. */
 type Holds = { readonly holds?: boolean | undefined };
@@ -226,6 +226,16 @@ export abstract class Operations {
    */
   async peek(pipeline: string, key: string, query: unknown): Promise<unknown> {
     return await this.perform('peek', { pipeline, key, query });
+  }
+
+  /** @internal For `runsOf`: reads the runs of a job or a workflow that the worker lacks. */
+  async peekAbsent(request: ParamsOf<'peekAbsent'>): Promise<unknown> {
+    return await this.perform('peekAbsent', request);
+  }
+
+  /** @internal Pauses or resumes such runs. */
+  async pauseAbsent(request: ParamsOf<'pauseAbsent'>): Promise<unknown> {
+    return await this.perform('pauseAbsent', request);
   }
 
   /**

@@ -51,6 +51,22 @@ export const STATE_CHANGE = {
   raw: maybe(flag(false)),
 };
 
+/** See plugins/runs/absent-queue.ts. */
+const absentQuery = {
+  type: oneOf(['counts', 'list', 'cancel', 'pause'] as const),
+  prefix: maybe(page.prefix),
+  after: maybe(page.after),
+  status: maybe(text()),
+  phase: maybe(text()),
+  undo: maybe(flag(true)),
+  name: text(),
+  startOn: text(),
+  ifOpen: maybe(oneOf(['update', 'reschedule', 'ignore'] as const)),
+  cancelOn: maybe(text()),
+  version: maybe(number()),
+  restart: maybe(flag(false)),
+};
+
 const operations = {
   /** Responds once the pipelines run. */
   hello: read({}, () => undefined),
@@ -147,6 +163,16 @@ const operations = {
       if (query !== undefined) return peeksOf(pipeline, host).page(request, query);
       return host.pipelines.keysOf(pipeline).entries(request);
     },
+  ),
+
+  peekAbsent: wait(
+    { pipeline, topic: text(), ...absentQuery },
+    async (request, host, signal): Promise<unknown> => (await host.absentRuns?.())?.page(request, signal),
+  ),
+
+  pauseAbsent: change(
+    { pipeline, topic: text(), isPaused: flag(true) },
+    { inStop: 'repeats', run: async (request, host) => (await host.absentRuns?.())?.pause(request) },
   ),
 
   countStates: read({ pipeline, by: text(), prefix: maybe(page.prefix) }, ({ pipeline, ...options }, { pipelines }) =>

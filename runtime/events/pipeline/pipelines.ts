@@ -435,6 +435,17 @@ export class Pipelines {
   }
 
   /** @internal */
+  pauseStored(storedName: string, isPaused: boolean): Promise<void> {
+    return this.#lifecycle.pauseStored(storedName, isPaused);
+  }
+
+  /** @internal */
+  hasStoredPause(storedName: string): boolean {
+    const { pauses } = this.#running.services;
+    return pauses.has(storedName) || pauses.has(storedName, { only: 'tasks' });
+  }
+
+  /** @internal */
   followPauses(data: Uint8Array | null): void {
     this.#lifecycle.followPauses(data);
   }

@@ -59,6 +59,10 @@ export class Draft {
     return this.#newTasks.get(ref);
   }
 
+  changesKey(key: string): boolean {
+    return this.#keys.has(key);
+  }
+
   changesNote(name: string): boolean {
     return this.#notes.has(name);
   }

@@ -22,6 +22,8 @@ import type { RunningPipelines } from './running-pipelines.ts';
 
 /** How long the drain of one pipeline takes at most. */
 export const DRAIN_TIMEOUT_MS = 10_000;
+/** All pauses share one znode, and a caller can make up the names of missing pipelines. */
+const PAUSES_MAX = 1000;
 
 export class Lifecycle {
   readonly #running: RunningPipelines;
@@ -75,6 +77,16 @@ export class Lifecycle {
     const named = this.#running.named(pipeline);
     if (this.#running.lock.heldFor === null) named.resume();
     return this.#storePause(pipeline, false);
+  }
+
+  /** Pauses the tasks of a pipeline that this process lacks, or resumes it. A reload may have brought it meanwhile. */
+  pauseStored(storedName: string, isPaused: boolean): Promise<void> {
+    const { pauses } = this.#running.services;
+    const name = this.#storedAs(storedName)?.config.name;
+    if (name !== undefined) return isPaused ? this.pause(name, { only: 'tasks' }) : this.resume(name);
+    if (isPaused && pauses.size >= PAUSES_MAX)
+      throw new RangeError(`${storedName} is missing from the code, and ${PAUSES_MAX} pipelines are already paused`);
+    return pauses.change(storedName, isPaused, { only: 'tasks' });
   }
 
   /** Takes the znode with the pauses, which another process has changed. */

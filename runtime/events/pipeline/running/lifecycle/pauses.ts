@@ -43,6 +43,10 @@ export class Pauses {
     this.#options = options;
   }
 
+  get size(): number {
+    return this.#paused.size;
+  }
+
   has(storedName: string, { only }: PauseOptions = {}): boolean {
     return this.#paused.has(entryOf(storedName, only));
   }

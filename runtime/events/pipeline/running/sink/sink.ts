@@ -55,6 +55,7 @@ import { Cancels } from '../../key-features/cancels.ts';
 import { Decisions } from '../../key-features/decisions/decisions.ts';
 import { eraseInSink } from '../../key-features/erase-in-sink.ts';
 import { ErasedUnread } from '../../key-features/erased-unread.ts';
+import { KeepTimes } from '../../key-features/keep-times.ts';
 import { KeyEntries } from '../../key-features/key-entries.ts';
 import { problemLabels } from '../../key-features/problem-labels.ts';
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
@@ -157,6 +158,7 @@ export class Sink implements IntakeReader {
   readonly #monitor: FlowMonitor;
   readonly #duplicates: Duplicates;
   readonly #cancels: Cancels;
+  readonly #keepTimes: KeepTimes | null;
   readonly #entries: KeyEntries;
   readonly #gate: StartGate;
   readonly #disk: DiskHold;
@@ -201,6 +203,7 @@ export class Sink implements IntakeReader {
     this.tasks = this.#newTasks(common);
     this.replies = new StoredReplies({ ...common, isPaused });
     this.requests = this.tasks && new TaskRequests({ ...common, isPaused, tasks: this.tasks, replies: this.replies });
+    this.#keepTimes = view?.expiry ? new KeepTimes({ ...common, isPaused, expiry: view.expiry }) : null;
     this.#disk = new DiskHold({ ...common, tasks: this.tasks });
     this.#committer = this.#newCommitter(common);
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
@@ -244,6 +247,7 @@ export class Sink implements IntakeReader {
       keyRecords(intake.store, this.#gate),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),
+      ...(this.#keepTimes === null ? [] : [this.#keepTimes]),
       this.#duplicates,
       this.replies,
       timeline,
@@ -876,6 +880,7 @@ export class Sink implements IntakeReader {
       { step: () => this.#followLoads() },
       this.#cancels,
       this.erasedUnread,
+      this.#keepTimes,
       { step: (now, pass) => this.#makeRoom(now, pass), waitMs: (_, pass) => (pass.isBlocked ? STUCK_MS : null) },
       // Commit, and pull. At an `indexMs` of 0, the committer is already working on it.
       { step: (_, pass) => this.#commit(pass), waitMs: (_, pass) => pass.indexMs || null },
