@@ -34,7 +34,7 @@ export class SinkLimits {
     if (znode === undefined) return;
     const watches = new HandlerWatches(this.#context.watch, this.#context);
     this.#sink.closing.addEventListener('abort', () => watches.close(), { once: true });
-    await watches.load((watch) => watch(znode).subscribe((value) => this.#onValue(znode.path, value)));
+    await watches.load((watch) => watch(znode).subscribe((value) => this.#onValue(value)));
   }
 
   /** Takes the limits of this configuration. */
@@ -51,10 +51,8 @@ export class SinkLimits {
     this.#sink.setLimits({ handler: config, concurrency, inFlightMax: inFlightMaxOf(checked, concurrency) });
   }
 
-  #onValue(path: string, value: number): void {
+  #onValue(value: number): void {
     if (value === this.#watched) return;
-    if (this.#watched !== undefined && this.#checked.handler?.config.concurrency === null)
-      this.#context.log.info(`znode ${path} has changed its concurrency from ${this.#watched} to ${value}`);
     this.#watched = value;
     this.apply(this.#checked);
   }
