@@ -21,6 +21,8 @@ import { UnhandledEvents } from './unhandled-events.ts';
 
 /** An event can vanish before it is read, so barred keys are checked again this often. */
 const SWEEP_MS = 1000;
+/** Of the keys whose cancels are read, a sweep checks this many. They take turns, because each check reads the store. */
+const SWEEP_KEYS_MAX = 200;
 /** How many keys `#untold` remembers. If a key is dropped from there, a read still finds its cancel through the read's own scan. */
 const UNTOLD_MAX = 10_000;
 /** After this time, the log says why no task starts. */
@@ -105,9 +107,20 @@ export class TaskBars {
     if (elapsedMs < this.#sweepAtMs) return;
     this.#sweepAtMs = elapsedMs + SWEEP_MS;
     this.unhandled.forgetRead();
-    for (const [key, event] of this.#unread)
-      if (!this.unhandled.isUnread(event) || intake.partitionOf(event.partition) === null) this.#unread.delete(key);
-    for (const key of this.#barred) if (!this.#unread.has(key)) this.onFinished(key);
+    const read = [...this.#barred].filter((key) => !this.#unread.has(key));
+    for (const key of read.slice(0, SWEEP_KEYS_MAX)) this.#checkAgain(key);
+    for (const [key, event] of this.#unread) {
+      if (this.unhandled.isUnread(event) && intake.partitionOf(event.partition) !== null) continue;
+      this.#unread.delete(key);
+      this.#checkAgain(key);
+    }
+  }
+
+  /** A key that is still barred is no change. Otherwise the queue would search all such keys' tasks again, and starve their cancels. */
+  #checkAgain(key: string): void {
+    if (!this.#barred.delete(key)) return;
+    const isBarred = this.#options.intake.store.mirror.attempt(() => this.has(key));
+    if (isBarred !== true) this.changed.add(key);
   }
 
   async #scanAll(): Promise<void> {
