@@ -6,11 +6,11 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { KeyWindow } from '../../../core/events/entries/key-window.ts';
 import type { CurrentKey } from '../../../core/events/entries/state-view.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { hasName, type TopicPlace } from '../../../core/events/plan/catalog.ts';
 import { isReader, topicsOf } from '../../../core/events/plan/config-shape.ts';
-import { KeyWindow } from '../../../core/events/state/key-window.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../plugins/job/reader.ts';

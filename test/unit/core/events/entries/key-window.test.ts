@@ -1,12 +1,12 @@
 /** Windows over the scan of a pipeline's topics. */
 
 import type { Delivery } from '../../../../../core/events/contracts.ts';
+import { KeyWindow } from '../../../../../core/events/entries/key-window.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
-import { KeyWindow } from '../../../../../core/events/state/key-window.ts';
 import { type StoreRecord, storeEvent, waitingText } from '../../../../../core/events/state/record-format.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('core/events/state/key-window');
+const t = suite('core/events/entries/key-window');
 const KEYS = Array.from({ length: 50 }, (_, at) => `k${(at * 37) % 50}`);
 const EVENT: CloudEvent = { specversion: '1.0', id: 'id', source: '/test', type: 'start' };
 

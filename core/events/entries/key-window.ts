@@ -6,14 +6,14 @@
  */
 
 import type { Delivery } from '../contracts.ts';
-import { type ViewedKey, viewedKey } from '../entries/state-view.ts';
-import { StoredEntries } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
+import { parseKeyRecord } from '../state/key-record.ts';
+import { KeyStore } from '../state/key-store.ts';
+import { eventTextsIn } from '../state/packs.ts';
+import { deliveryIn, EVENT_BYTES, keyInNoteName, readStoreEvent, type StoreRecord } from '../state/record-format.ts';
 import { memoryStore } from '../store/ordered-store.ts';
-import { parseKeyRecord } from './key-record.ts';
-import { KeyStore } from './key-store.ts';
-import { eventTextsIn } from './packs.ts';
-import { deliveryIn, EVENT_BYTES, keyInNoteName, readStoreEvent, type StoreRecord } from './record-format.ts';
+import { type ViewedKey, viewedKey } from './state-view.ts';
+import { StoredEntries } from './stored-entries.ts';
 
 /** The notes that a view reads: entries, their generation, tasks, and the pieces of those. */
 const VIEWED_NOTE = /^(?:\+[\d.]+\/)?[exj]\//;
