@@ -71,7 +71,7 @@ t('after warm-cache, the first start finds its code, and doctor misses it only f
   assert.match(run(doctor, image), /code cache .* is missing/);
   assert.is(run([CLI, 'warm-cache'], { ...image, THREADKEEPER_REPLICAS: 'ignored' }), '');
   assert.match(run(doctor, image), 'the code cache is filled');
-  assert.match(run(doctor, { NODE_OPTIONS: '--max-old-space-size=300' }), /code cache .* is missing/);
+  assert.match(run(doctor, { NODE_OPTIONS: '--stack-trace-limit=7' }), /code cache .* is missing/);
   const share = Number(run(['count.js'], image));
   assert.ok(share > 0.98, `${share}`);
 });

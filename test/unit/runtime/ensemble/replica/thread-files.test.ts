@@ -22,9 +22,9 @@ for (const file of ['replica-thread.js', 'replica-thread.bundled.cjs']) {
 
 t('the bundle renames no storage error, which takes its name from its class', () => {
   const file = 'replica-thread.bundle';
-  const classes = readFileSync(new URL(file, FOLDER), 'utf8').match(/\w+ = class .*extends StorageError/g) ?? [];
+  const classes = readFileSync(new URL(file, FOLDER), 'utf8').match(/\w+=class .*extends StorageError/g) ?? [];
   assert.ok(classes.length > 0, file);
-  for (const text of classes) assert.match(text, /^[A-Za-z]+ = class extends/);
+  for (const text of classes) assert.match(text, /^[A-Za-z]+=class extends/);
 });
 
 t.run();
