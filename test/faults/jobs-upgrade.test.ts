@@ -1,7 +1,8 @@
 /**
  * Data directories of earlier formats with jobs. In format 10 (commit 6b86ee65), a job was a workflow with one step. In format 11 (commit
  * 8b0faf1a), its record had its whole event. Each release ran upgraded-jobs.ts, paused the jobs, and got `kill -9`. The file `runs.json`
- * has what `stateOf` returned then, and the calls so far. Each key is named after its phase.
+ * has what `stateOf` returned then, and the calls so far. Each key is named after its phase. For format 12, commit 3d92b42e
+ * converted each job of format 11, and got `kill -9` too.
  */
 
 import { readFileSync, rmSync } from 'node:fs';
@@ -21,7 +22,7 @@ import { handlersOf } from './upgraded-jobs.ts';
 
 const t = suite('faults/jobs upgrade', { timeoutMs: 120_000 });
 const PATIENCE = { withinMs: 60_000 };
-const FORMATS = [10, 11];
+const FORMATS = [10, 11, 12];
 const { now } = Date;
 
 let directory: ReturnType<typeof makeTemporaryDirectory>;
@@ -71,7 +72,7 @@ for (const format of FORMATS)
     unpack(format);
     await open(1000);
     await assertUnchanged();
-    assert.is(await isConverted('done'), false);
+    assert.is(await isConverted('done'), format === 12);
     for (const key of Object.keys(before.runs)) await app.setState('job', key, { timers: { look: { afterMs: 0 } } });
     for (const key of Object.keys(before.runs)) await eventually(() => isConverted(key), PATIENCE);
     await assertUnchanged();
