@@ -26,9 +26,9 @@ import { hasBacklog } from '../unhandled/stored-backlog.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
 
 /** The event loop gets a turn after so many keys. */
-const PAGE_KEYS = 128;
+const PAGE_KEYS = 64;
 /** With so many uncommitted commands, the next page waits. */
-const OPEN_MAX = 384;
+const OPEN_MAX = 192;
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 /** After about four seconds, the log says why nothing moves. */
 const SLOW_LOOKS = 20;

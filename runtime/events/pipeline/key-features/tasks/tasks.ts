@@ -52,6 +52,7 @@ import { type TaskIntake, TaskRecords } from './task-records.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
+const SEARCH_REST_MS = 20;
 
 interface TasksOptions {
   readonly pipeline: string;
@@ -104,6 +105,7 @@ export class Tasks implements LeavingTasks {
   #erasing: KeyMatcher | null = null;
   /** The elapsed time at which it has more to do. */
   #nextMs = Infinity;
+  #searchAtMs = 0;
 
   constructor(options: TasksOptions) {
     const { intake, sent, commits, seams, signal } = options;
@@ -225,13 +227,30 @@ export class Tasks implements LeavingTasks {
     this.queue.nextMs = Infinity;
     const isHeld = this.isStopped || this.isPaused || this.#options.bars.isScanning;
     if (mayStart && !isHeld) {
-      store.mirror.attempt(() => this.attempts.start(now));
+      if (this.#options.bars.awaitsDecision === null) store.mirror.attempt(() => this.attempts.start(now));
+      else this.#startPastDecision(now);
       // The gate counts held results as running, so they would keep their own outcomes from starting.
       if (this.#options.gate.holdsEvent) this.eager.storeAll();
       else this.eager.storeOverdue(elapsedMs);
     } else this.eager.storeAll();
     this.#shortcut.step();
     this.outcomes.commitHeld(elapsedMs, mayStart);
+  }
+
+  /**
+   * A decision may bar a whole queue. Each search passes over a part of it, but one turn of the event loop can have many searches. So
+   * rest after each part, and let the host's requests in.
+   */
+  #startPastDecision(now: Instant): void {
+    const { intake, seams } = this.#options;
+    // Each held start would cause a search of its own.
+    this.eager.storeAll();
+    if (now.elapsedMs >= this.#searchAtMs) {
+      intake.store.mirror.attempt(() => this.attempts.start(now));
+      if (this.queue.nextMs > now.elapsedMs) return;
+      this.#searchAtMs = seams.clock.elapsedMs() + SEARCH_REST_MS;
+    }
+    this.queue.nextMs = this.#searchAtMs;
   }
 
   /** Milliseconds until it has something to do. */
