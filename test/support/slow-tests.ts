@@ -89,5 +89,7 @@ export const SLOW: readonly string[] = [
   'unit/runtime/events/store/ordered-store',
   'simulation/shared-pipeline',
   'world/more-seeds',
+  'world/admin-page',
+  'world/seams',
   'world/splits',
 ];

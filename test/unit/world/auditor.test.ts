@@ -54,6 +54,8 @@ class Script {
   readonly moves = [];
   readonly warnings: History['warnings'][number][] = [];
   onKafkaSince = Infinity;
+  firstSlots = 10;
+  readonly threads = 0;
   hasSchedule = false;
   hasConsumer = false;
   parks = false;
@@ -110,6 +112,44 @@ class Script {
     this.call('start', { ...WORK, ...ORDER, id, ...more }, { pipeline: 'order' });
   }
 
+  /** Starts jobs whose keys are their ids. */
+  fill(ids: string): void {
+    for (const id of ids) this.call('start', { ...WORK, id }, { pipeline: 'mail', key: id });
+  }
+
+  job(id: string, more: Partial<Attempt> = {}): void {
+    this.work(id, 'run', { pipeline: 'mail', key: id, ...more });
+  }
+
+  /** Cancels all jobs, and finds `a` cancelled. */
+  empty(more: Partial<Call<'cancel'>>): void {
+    this.call('cancel', { undo: true, isSelective: false }, { pipeline: 'mail', key: '', isPrefix: true, ...more });
+    this.call('get', {}, { pipeline: 'mail', key: 'a', value: runOf('a', 'cancelled', { key: 'a' }) });
+  }
+
+  retryInBackoff({ mishap = 'much-later' as Order['mishap'], endsBackoff = true, lagMs = 1 }): void {
+    this.start('a', { mishap });
+    this.job('a', { key, how: 'threw', retryAfterMs: 25_000 });
+    this.next(1000);
+    this.call('retry', { endsBackoff }, { pipeline: 'mail' });
+    this.next(lagMs);
+    this.job('a', { key });
+  }
+
+  /** Starts plan `a`, which has two rounds. */
+  plan(more: Partial<Calls['start'][0]> = {}): void {
+    this.call('start', { ...WORK, id: 'a', rounds: 2, child: null, ...more }, { pipeline: 'plan' });
+  }
+
+  round(item: number, parts = 'renew close', more: Partial<Attempt> = {}): void {
+    this.work('a', parts, { pipeline: 'plan', item, ...more });
+  }
+
+  restWithPlan(phase: string, more: Partial<Run> = {}): void {
+    const result = phase === 'done' ? { id: 'a', round: 2 } : undefined;
+    this.restWithRuns({ plan: runOf('a', phase, { round: 2, result, ...more }) });
+  }
+
   cancel(pipeline = 'mail'): void {
     this.call('cancel', { undo: true, isSelective: false }, { pipeline });
   }
@@ -143,6 +183,24 @@ class Script {
 function viewsOf(run: Run, results: Record<string, Ending> = {}) {
   return { got: [run], listed: [run], counts: { [run.phase]: 1 }, results };
 }
+
+const withNotes = (wrong: string) => (s: Script, isBroken: boolean) => {
+  s.plan();
+  s.round(1);
+  for (const id of 'xy') s.call('approve', { id }, { pipeline: 'plan' });
+  s.round(2);
+  s.restWithPlan('done', { notes: [...(isBroken ? wrong : 'xy')] });
+};
+
+const withBill = (wrong: object) => (s: Script, isBroken: boolean) => {
+  const child = { pipeline: 'bill', key: `${key}~bill1` };
+  s.plan({ child: 'bill', billKeyPer: 'round' });
+  s.call('approve', { id: 'x' }, child);
+  s.round(1, 'bill', child);
+  for (const round of [1, 2]) s.round(round);
+  const bills = [{ id: 'a', round: 1, isApproved: true, ...(isBroken && wrong) }];
+  s.restWithPlan('done', { result: { id: 'a', round: 2, bills } });
+};
 
 const timer = { name: 'a', afterMs: 100 };
 const task = { name: 'a', work: WORK, eager: false };
@@ -514,6 +572,82 @@ const CASES: Record<string, Record<string, Case>> = {
       s.order('a');
       s.restWithRuns({ order: runOf('a', 'done') }, isBroken ? 'acall acall aemit' : 'acall aemit');
     },
+  },
+  'rounds run one after another, each with new step ids': {
+    'a step of an old round'(s, isBroken) {
+      for (const round of isBroken ? [2, 1] : [1, 2]) s.round(round);
+    },
+    'an id of the last round'(s, isBroken) {
+      for (const round of [1, 2]) s.round(round, 'renew', { token: isBroken ? 'same' : `id ${round}` });
+    },
+    'a skipped round'(s, isBroken) {
+      s.plan();
+      for (const round of isBroken ? [2] : [1, 2]) s.round(round);
+      s.restWithPlan('done');
+    },
+  },
+  'a new round has the deployed version, and never a lower one than the last': {
+    'a round that misses a deploy'(s, isBroken) {
+      s.lives.push({ began: 0, readyAt: 0, ended: Infinity, version: 2 });
+      for (const round of [1, 2]) s.round(round, 'renew', { version: isBroken ? 1 : round });
+    },
+  },
+  'events cross the seams of rounds once, and in their order': {
+    'a lost event': withNotes('x'),
+    'a repeated event': withNotes('xxy'),
+    'swapped events': withNotes('yx'),
+  },
+  'a failure or a cancel undoes the open round, and no other': {
+    'an undo of the round before'(s, isBroken) {
+      s.plan();
+      s.round(1, isBroken ? 'renew close revoke' : 'renew close');
+      s.restWithPlan('cancelled');
+    },
+    'a step that stays'(s, isBroken) {
+      s.plan();
+      s.round(2, isBroken ? 'renew' : 'renew revoke');
+      s.restWithPlan('cancelled');
+    },
+    'a child that stays'(s, isBroken) {
+      s.plan({ child: 'receipt' });
+      s.round(2, isBroken ? 'renew bill revoke' : 'renew bill credit revoke');
+      s.restWithPlan('cancelled');
+    },
+  },
+  'a child with a key responds to its own parent, and gets the events of that key': {
+    "another parent's result": withBill({ id: 'b' }),
+    'a lost early event': withBill({ isApproved: false }),
+  },
+  'no more jobs begin than the concurrency allows': {
+    'a cut that is ignored'(s, isBroken) {
+      s.call('slots', { slots: isBroken ? 1 : 2 });
+      s.next(2000);
+      for (const id of 'ab') s.job(id, { ended: 5000 });
+    },
+  },
+  'a job does not wait beside a free slot': {
+    'a raise that is ignored'(s, isBroken) {
+      s.firstSlots = 1;
+      s.fill('ab');
+      if (isBroken) s.call('slots', { slots: 2 });
+      for (const id of 'ab') s.job(id, s.next(2900));
+    },
+  },
+  'a cancel of a selection takes all its jobs or none, and counts them': {
+    'a wrong count'(s, isBroken) {
+      s.fill('a');
+      s.empty({ value: isBroken ? 0 : 1 });
+    },
+    'a cancel that a kill has cut in half'(s, isBroken) {
+      s.fill('ab');
+      s.empty({ outcome: 'unknown' });
+      if (isBroken) s.job('b');
+    },
+  },
+  'a retry of the delayed jobs ends their backoff, and nothing else does': {
+    'a backoff that goes on': (s, isBroken) => s.retryInBackoff({ lagMs: isBroken ? 24_000 : 1 }),
+    'another selection': (s, isBroken) => s.retryInBackoff({ endsBackoff: !isBroken }),
+    'a wait that uses no attempt': (s, isBroken) => s.retryInBackoff({ mishap: isBroken ? 'later' : 'much-later' }),
   },
   'what is erased stays erased': {
     'a run that is back'(s, isBroken) {

@@ -17,14 +17,14 @@ function tasksOf({ id, task }: Posting) {
   return task && { tasks: { [task.name]: task.work && { data: { ...task.work, id }, eager: task.eager } } };
 }
 
-export function defineLedger({ host, perform, has, settings, named }: Parts) {
+export function defineLedger({ host, perform, has, settings, concurrency, named }: Parts) {
   const pipeline = 'ledger';
   return host.library.plugin.defineHandler({
     ...named(pipeline),
     entries: true,
     ...(has('task') && { tasks: true }),
     ...settings.turns,
-    concurrency: settings.concurrency,
+    concurrency,
     timeoutMs: TIMEOUT_MS,
     retry: RETRY,
     create: () => ({

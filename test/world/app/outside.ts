@@ -1,6 +1,6 @@
 /** The services that the app's handlers call. They outlive every process, note each call, and wait and fail as the work asks. */
 
-import { ATTEMPTS, type Attempt, CHUNKS, type Mishap, type Save, type Work } from '../auditor/history.ts';
+import { ATTEMPTS, type Attempt, CHUNKS, type Mishap, pieceOf, type Save, type Work } from '../auditor/history.ts';
 import type { Host } from '../contracts.ts';
 
 /** For each attempt. The longest `waitMs` is shorter, but outlasts a stop. */
@@ -18,7 +18,7 @@ interface Stream {
   checkpoint(value: unknown): Promise<void>;
 }
 
-export interface Caller extends Pick<Attempt, 'pipeline' | 'key' | 'part' | 'item'> {
+export interface Caller extends Pick<Attempt, 'pipeline' | 'key' | 'part' | 'item' | 'version'> {
   readonly signal: AbortSignal;
   readonly token?: string;
   /** The work writes its progress to it. */
@@ -86,13 +86,13 @@ export class Outside {
     this.#isAllRepaired = true;
   }
 
-  untilBegun(id: string): Promise<void> {
-    return new Promise((resolve) => this.#onBegun.set(id, resolve));
+  untilBegun(id: string, part = 'run'): Promise<void> {
+    return new Promise((resolve) => this.#onBegun.set(`${part} ${id}`, resolve));
   }
 
   connect(host: Host, process: number): Perform {
     return async (work, { signal, token, stream, prepare, ...caller }) => {
-      const mishap = this.#mishapFor(work, caller.part);
+      const mishap = this.#mishapFor(work, caller);
       const end = this.#begin(host, { ...caller, id: work.id, token, process, retryAfterMs: mishap?.retryAfterMs });
       const onAbort = (): void => end('aborted');
       const forget = host.thread.onEnd(() => end('killed'));
@@ -138,9 +138,9 @@ export class Outside {
   #begin({ thread }: Host, what: Omit<Attempt, 'began' | 'ended' | 'how'>): (how: Attempt['how']) => void {
     const attempt: Attempt = { ...what, began: this.#stamp(), ended: Infinity, how: 'open' };
     const index = this.attempts.push(attempt) - 1;
-    const name = `${what.pipeline} ${what.key}: ${what.part} of ${what.id} in process ${what.process}`;
+    const name = `${what.pipeline} ${what.key}: ${pieceOf(attempt)} in process ${what.process}`;
     this.#note(`${name} begins${thread.isPooled ? ' on a worker thread' : ''}`);
-    this.#onBegun.get(what.id)?.();
+    this.#onBegun.get(`${what.part} ${what.id}`)?.();
     return (how) => {
       if (this.attempts[index] !== attempt) return;
       this.attempts[index] = { ...attempt, ended: this.#stamp(), how };
@@ -148,11 +148,11 @@ export class Outside {
     };
   }
 
-  #mishapFor({ id, mishap }: Work, part: string): MishapRule | undefined {
+  #mishapFor({ id, mishap }: Work, { part, item }: Pick<Caller, 'part' | 'item'>): MishapRule | undefined {
     if (mishap === 'none') return undefined;
     const rule = MISHAPS[mishap];
-    if (rule.calls !== 'until repaired')
-      return this.attempts.filter((one) => one.id === id && one.part === part).length < rule.calls ? rule : undefined;
+    const earlier = this.attempts.filter((one) => one.id === id && one.part === part && one.item === item);
+    if (rule.calls !== 'until repaired') return earlier.length < rule.calls ? rule : undefined;
     if (this.#isAllRepaired || this.#repairs.get(id) === true) return undefined;
     this.#repairs.set(id, false);
     return rule;

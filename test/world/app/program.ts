@@ -2,11 +2,11 @@
  * The world's app, as a user would write it. A seed's mix decides which of its handlers it has. Each process has its own instance of
  * the package, so it comes from `host.library`.
  *
- * Version 2 adds a step to the workflow `order`. Version 3 adds the job `report`, and turns tenants on or off.
+ * Version 2 adds a step to the workflows `order` and `plan`. Version 3 adds the job `report`, and turns tenants on or off.
  */
 
 import type { AppConfiguration } from 'threadkeeper';
-import type { Plugin } from 'threadkeeper/plugin';
+import type { Plugin, StandardSchema } from 'threadkeeper/plugin';
 import type { RunPlugin, Runs } from 'threadkeeper/workflow';
 import { Prng } from '../../simulation/prng.ts';
 import type { Result } from '../auditor/history.ts';
@@ -14,6 +14,7 @@ import { type Host, libraryOf, type Mix, type Program, type Release } from '../c
 import { APP_MODULE } from '../machine/contracts.ts';
 import { defineLedger, defineMirror } from './ledger.ts';
 import type { Perform } from './outside.ts';
+import { defineBill, definePlan, defineReceipt } from './plans.ts';
 import { defineLabel, defineOrder, definePing, defineQueue, defineShipping, defineTick } from './runs.ts';
 
 export const VERSION_MAX = 3;
@@ -23,6 +24,7 @@ export interface Parts {
   readonly host: Host;
   readonly perform: Perform;
   readonly settings: ReturnType<typeof settingsOf>;
+  readonly concurrency: number | Shop['slots'];
   /** Whether the mix has this kind of step. */
   has(kind: string): boolean;
   /** A pipeline's current name, its topic, and its threads. */
@@ -54,6 +56,9 @@ const HANDLERS: Readonly<Record<string, Row>> = {
   order: { kinds: ['workflow', 'child'], define: defineOrder },
   shipping: { kinds: ['child'], define: defineShipping },
   label: { kinds: ['child'], define: defineLabel },
+  plan: { kinds: ['rounds', 'keyed-child'], define: definePlan },
+  bill: { kinds: ['keyed-child'], define: defineBill },
+  receipt: { kinds: ['keyed-child'], define: defineReceipt },
 };
 
 export function pipelinesOf({ kinds }: Mix, version = VERSION_MAX): string[] {
@@ -63,6 +68,7 @@ export function pipelinesOf({ kinds }: Mix, version = VERSION_MAX): string[] {
 }
 
 export interface Shop extends Program {
+  readonly slots: ReturnType<typeof defineSlots>;
   /** A pipeline's name in this release. */
   nameOf(pipeline: string): string;
   /** Also for a job that this release can only start. */
@@ -75,7 +81,7 @@ export function parksIn(mix: Mix): boolean {
   return mix.kinds.includes('release') && pipelinesOf(mix).includes('ledger');
 }
 
-function settingsOf(mix: Mix, version: number) {
+export function settingsOf(mix: Mix, version: number) {
   const chance = new Prng(mix.settings);
   const [partitions, concurrency, hasTenantsFirst] = [
     chance.between(1, 3),
@@ -116,6 +122,14 @@ function configOf({ release }: Host, pipelines: readonly string[], settings: Par
   };
 }
 
+const NUMBER: StandardSchema<number, number> = {
+  '~standard': { version: 1, vendor: 'world', validate: (value) => ({ value: Number(value) }) },
+};
+
+function defineSlots({ library }: Host, mix: Mix) {
+  return library.plugin.defineZnode('/settings/slots', NUMBER, { default: settingsOf(mix, 1).concurrency });
+}
+
 function nameIn({ names }: Release, pipeline: string): string {
   return names[pipeline]?.at(-1) ?? pipeline;
 }
@@ -127,6 +141,7 @@ function defineHandlers(host: Host, mix: Mix, connect: (host: Host) => Perform):
     host,
     perform: connect(host),
     settings: settingsOf(mix, host.release.version),
+    concurrency: mix.kinds.includes('concurrency') ? defineSlots(host, mix) : settingsOf(mix, 1).concurrency,
     has: (kind) => mix.kinds.includes(kind),
     named: (topic) => ({ name: nameIn(host.release, topic), topic, ...(threads > 0 && { file: APP_MODULE, threads }) }),
   };
@@ -150,6 +165,7 @@ export function defineShop(host: Host, mix: Mix, connect: (host: Host) => Perfor
   const page = app.page({ base: '/admin', authorize: () => true });
   return {
     app,
+    slots: defineSlots(host, mix),
     nameOf: (pipeline) => nameIn(release, pipeline),
     runs: (pipeline) => library.workflow.runsOf(app, plugins[pipeline] as RunPlugin<unknown, Result>),
     async ask(name, params) {

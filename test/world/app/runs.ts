@@ -17,10 +17,10 @@ const PICKUP_MS = 2000;
 /** No order gets two approvals, unless a repeated call counts twice. */
 const SECOND_APPROVAL_MS = 2000;
 
-export function defineQueue({ host, perform, settings, named }: Parts, pipeline: 'mail' | 'report') {
+export function defineQueue({ host, perform, settings, named, concurrency }: Parts, pipeline: 'mail' | 'report') {
   return host.library.workflow.defineJob({
     ...named(pipeline),
-    concurrency: settings.concurrency,
+    concurrency,
     ...(pipeline === 'report' && { limits: { perTenant: { concurrent: TENANT_SLOTS } } }),
     timeoutMs: TIMEOUT_MS,
     retry: RETRY,
@@ -38,10 +38,10 @@ export function defineQueue({ host, perform, settings, named }: Parts, pipeline:
 /** A job that writes at most one chunk or checkpoint, so that it can run in one pass. */
 export type Ping = Work & { readonly saves?: { readonly by: 'write' | 'checkpoint'; readonly afterMs: number } };
 
-export function definePing({ host, perform, settings, named }: Parts) {
+export function definePing({ host, perform, named, concurrency }: Parts) {
   return host.library.workflow.defineJob({
     ...named('ping'),
-    concurrency: settings.concurrency,
+    concurrency,
     timeoutMs: TIMEOUT_MS,
     retry: RETRY,
     async run({ data }, context): Promise<Result> {
@@ -128,7 +128,7 @@ export function defineOrder(parts: Parts) {
     ...parts.named('order'),
     version: Math.min(release.version, 2),
     ...parts.settings.turns,
-    concurrency: parts.settings.concurrency,
+    concurrency: parts.concurrency,
     retry: { ...RETRY, timeoutMs: TIMEOUT_MS },
     async run({ data }, context): Promise<Result> {
       const { key, version, step, child, call, emit } = context;

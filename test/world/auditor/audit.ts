@@ -8,6 +8,8 @@ import type { History, Rules, Suspicion } from './history.ts';
 import { LEDGER_RULES } from './ledger.ts';
 import { OPERATION_RULES } from './operations.ts';
 import { ORDER_RULES } from './orders.ts';
+import { PLAN_RULES } from './plans.ts';
+import { QUEUE_RULES } from './queues.ts';
 import { REPEAT_RULES } from './repeats.ts';
 import { RESTART_RULES } from './restarts.ts';
 import { RUN_RULES } from './runs.ts';
@@ -19,6 +21,8 @@ export const RULES: Rules = {
   ...TIMER_AND_TASK_RULES,
   ...RUN_RULES,
   ...ORDER_RULES,
+  ...PLAN_RULES,
+  ...QUEUE_RULES,
   ...OPERATION_RULES,
   ...RESTART_RULES,
   ...REPEAT_RULES,

@@ -86,7 +86,7 @@ const REJECTIONS: readonly Rejection[] = [
 ];
 
 /** Whether no fault, start, stop or move is near. */
-function isUndisturbed(history: History, span: Span): boolean {
+export function isUndisturbed(history: History, span: Span): boolean {
   const isChanging = [...stopsOf(history), ...history.moves].some((one) => overlap(one, span));
   return isCalm(history, span) && !mayBeHeldUp(history, span) && !isChanging;
 }

@@ -11,6 +11,8 @@ import {
   HOLD_MS,
   type OutageKind,
   overlap,
+  PLAN_PARTS,
+  pieceOf,
   rankOf,
   SESSION_MS,
   type Span,
@@ -61,6 +63,11 @@ function isStruck({ troubles }: History, kind: Trouble['kind'], work: Placed): b
   return troubles.some((one) => one.kind === kind && one.processes.includes(work.process) && overlap(one, work));
 }
 
+function follows(next: Attempt, last: Attempt): boolean {
+  // A plan runs one piece at a time.
+  return PLAN_PARTS.some((part) => part === last.part) ? pieceOf(next) !== pieceOf(last) : rankOf(next) > rankOf(last);
+}
+
 /** From the beginning of an attempt until its outcome must be stored. */
 export function untilStored(history: History, attempt: Attempt): Placed {
   const storeMs = attempt.ended > history.onKafkaSince ? STORE_MS.kafka : STORE_MS.log;
@@ -69,7 +76,7 @@ export function untilStored(history: History, attempt: Attempt): Placed {
     if (stall.began < ended) ended = Math.max(ended, stall.ended + storeMs);
   // A run goes on only once the outcome of its step is stored.
   const next = history.attempts.find(
-    (one) => one.id === attempt.id && rankOf(one) > rankOf(attempt) && one.began > attempt.ended,
+    (one) => one.id === attempt.id && follows(one, attempt) && one.began > attempt.ended,
   );
   return { ...attempt, ended: Math.min(ended, next?.began ?? Infinity) };
 }

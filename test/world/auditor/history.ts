@@ -51,6 +51,40 @@ export type Order = Work & {
   readonly childTimeoutMs: number | null;
 };
 
+/** The steps and undos of a plan's round and its child. */
+export const PLAN_PARTS = ['renew', 'notify', 'bill', 'close', 'credit', 'revoke'] as const;
+export type PlanPart = (typeof PLAN_PARTS)[number];
+
+/** The data of a run with rounds. Its `mishap` and its `waitMs` strike one part in one round, and the others take `stepMs`. */
+export type Plan = Work & {
+  readonly rounds: number;
+  readonly strikes: PlanPart;
+  readonly inRound: number;
+  readonly stepMs: number;
+  /** Its last round throws a `NonRetryableError`. */
+  readonly isDeclined: boolean;
+  readonly child: 'bill' | 'receipt' | null;
+  /** With `plan`, each child replaces the last one. With `tenant`, it may also have to wait for the child of another plan. */
+  readonly billKeyPer: 'round' | 'plan' | 'tenant';
+};
+
+export function billKeyOf({ billKeyPer }: Partial<Pick<Plan, 'billKeyPer'>>, planKey: string, round: number): string {
+  if (billKeyPer === 'tenant') return planKey.replace(/\/.*/, '/bill.');
+  return `${planKey}~bill${billKeyPer === 'round' ? round : ''}`;
+}
+
+/** The pipelines of workflows, and those whose runs only a parent starts. */
+export const WORKFLOWS: readonly unknown[] = ['order', 'plan', 'shipping', 'bill'];
+export const CHILDREN: readonly string[] = ['shipping', 'label', 'bill', 'receipt'];
+
+/** The data of any start, with its options. */
+type Start = Work &
+  Partial<Omit<Order, 'child'> & Omit<Plan, 'child'>> & {
+    readonly child?: string | null;
+    readonly delayMs?: number;
+    readonly ifOpen?: string;
+  };
+
 /** A key's state is the list of all that its handler has committed, so one read shows its whole past. */
 export type Line =
   | { readonly type: 'event'; readonly id: string }
@@ -72,6 +106,9 @@ export type Result = {
   readonly isApproved?: boolean;
   readonly isApprovedTwice?: boolean;
   readonly picked?: readonly number[];
+  readonly round?: number;
+  readonly notes?: readonly string[];
+  readonly bills?: readonly Result[];
 };
 
 /** The `concurrency` of an order's `map`. */
@@ -85,6 +122,9 @@ export interface Run {
   readonly isUndoing: boolean;
   readonly result: Result | undefined;
   readonly error: string | undefined;
+  readonly round?: number | undefined;
+  /** The ids of a plan's notes: those that its rounds have read, and then the unread ones. */
+  readonly notes?: readonly string[];
 }
 
 /** What `result` has resolved or rejected with. */
@@ -114,10 +154,13 @@ export interface Calls {
   /** A subscription to `consume`. */
   consume: [Nothing, unknown];
   follow: [Nothing, readonly Chunk[]];
-  start: [Work & Partial<Order> & { readonly delayMs?: number; readonly ifOpen?: string }, unknown];
+  start: [Start, unknown];
+  /** A `send`. */
   approve: [{ readonly id: string }, unknown];
   cancel: [{ readonly undo: boolean; readonly isSelective: boolean }, unknown];
-  retry: [Nothing, unknown];
+  retry: [{ readonly endsBackoff?: boolean }, unknown];
+  /** A `set` of the znode that has the `concurrency`. */
+  slots: [{ readonly slots: number }, unknown];
   get: [Nothing, Run | undefined];
   list: [Nothing, readonly Run[]];
   result: [Nothing, Ending];
@@ -148,10 +191,12 @@ export interface Attempt extends Span {
   readonly pipeline: string;
   readonly key: string;
   readonly id: string;
-  /** `handle`, `timer`, `task`, `consume`, `run`, or an `OrderPart`. */
+  /** `handle`, `timer`, `task`, `consume`, `run`, an `OrderPart` or a `PlanPart`. */
   readonly part: string;
-  /** Its place in a `map`. */
+  /** Its place in a `map`, or its round. */
   readonly item?: number | undefined;
+  /** The version of its round. */
+  readonly version?: number;
   /** The id that the product offers as an idempotency key. */
   readonly token: string | undefined;
   readonly process: number;
@@ -231,7 +276,7 @@ export interface History {
   readonly failures: readonly Failure[];
   readonly troubles: readonly Trouble[];
   /** Of the processes, in the order of their numbers. A life ends when its stop begins, and is gone after it. */
-  readonly lives: readonly (Span & { readonly readyAt: number; readonly goneAt?: number })[];
+  readonly lives: readonly (Span & { readonly readyAt: number; readonly goneAt?: number; readonly version?: number })[];
   /** Whether there is only one process at a time. */
   readonly isAlone: boolean;
   /** `isAcknowledging`: calls have waited for the backup. */
@@ -248,6 +293,9 @@ export interface History {
   readonly warnings: readonly { readonly at: number; readonly process: number; readonly text: string }[];
   /** Since when the topics are on Kafka, or on their way. A move back does not reset it. */
   readonly onKafkaSince: number;
+  /** The `concurrency` until a call changes it. It counts for each of the handler's worker threads. */
+  readonly firstSlots: number;
+  readonly threads: number;
   readonly hasSchedule: boolean;
   readonly hasConsumer: boolean;
   /** Whether the ledger parks an event that keeps failing, in place of a dead letter. */

@@ -5,6 +5,7 @@ import {
   type Attempt,
   acknowledged,
   type Call,
+  CHILDREN,
   covers,
   type History,
   isBefore,
@@ -20,6 +21,7 @@ import {
   stopsOf,
   TENANT_SLOTS,
   timeOf,
+  WORKFLOWS,
 } from './history.ts';
 import { postsOf, readsOf, replaysOf } from './ledger.ts';
 import { hasEnded, seenRunsOf, startOf } from './runs.ts';
@@ -157,7 +159,7 @@ export const OPERATION_RULES: Rules = {
   },
 
   *'a key runs one event or job at a time'({ attempts }) {
-    const serial = attempts.filter(({ part }) => ['handle', 'timer', 'run', 'consume'].includes(part));
+    const serial = attempts.filter(({ part }) => ['handle', 'timer', 'run', 'bill', 'consume'].includes(part));
     const queueOf = ({ pipeline, key, part }: Attempt): string => `${pipeline} ${key} ${part === 'consume'}`;
     for (const [one, running] of concurrent(serial))
       for (const other of running.filter((attempt) => queueOf(attempt) === queueOf(one)))
@@ -233,7 +235,7 @@ export const OPERATION_RULES: Rules = {
         for (const run of got) {
           const { given } = startOf(history, run.id) ?? {};
           const isStuck =
-            run.phase === 'held' || (run.phase === 'failed' && !['order', 'shipping', 'label'].includes(pipeline));
+            run.phase === 'held' || (run.phase === 'failed' && ![...WORKFLOWS, ...CHILDREN].includes(pipeline));
           const mayBeStuck = !survey.isRepaired && given !== undefined && isLasting(given);
           if (isStuck && !mayBeStuck) yield `${pipeline} ${run.key} is ${run.phase} ${timeOf(survey)}: ${run.error}`;
           if (!isStuck && !hasEnded(run) && !mayBeStuck) yield `${pipeline} ${run.key} is still ${run.phase}`;

@@ -5,6 +5,7 @@ import {
   acknowledged,
   between,
   type Call,
+  CHILDREN,
   type History,
   jumpedIn,
   mayBeBetween,
@@ -24,16 +25,16 @@ import { hasEnded, startOf } from './runs.ts';
 /** One of these has to reverse each part. A child that has finished is recalled, and any other undoes itself. */
 const UNDOS = { charge: ['refund'], pack: ['unpack', 'recall'] };
 
-interface Surveyed extends Run {
+export interface Surveyed extends Run {
   readonly survey: Survey;
   readonly start: Call<'start'>;
   readonly attempts: readonly Attempt[];
 }
 
-/** The orders at rest that no erase has touched. */
-function* ordersOf(history: History): Iterable<Surveyed> {
+/** The runs at rest that no erase has touched. */
+export function* surveyedRunsOf(history: History, pipeline: string): Iterable<Surveyed> {
   for (const survey of history.surveys)
-    for (const run of survey.runs.order?.got ?? []) {
+    for (const run of survey.runs[pipeline]?.got ?? []) {
       const start = startOf(history, run.id);
       if (start === undefined || mayBeErased(history, start, survey)) continue;
       yield {
@@ -45,7 +46,11 @@ function* ordersOf(history: History): Iterable<Surveyed> {
     }
 }
 
-function hasReturned(attempts: readonly Attempt[], parts: readonly string[]): boolean {
+function ordersOf(history: History): Iterable<Surveyed> {
+  return surveyedRunsOf(history, 'order');
+}
+
+export function hasReturned(attempts: readonly Attempt[], parts: readonly string[]): boolean {
   return attempts.some(({ part, how }) => parts.includes(part) && how === 'returned');
 }
 
@@ -93,8 +98,8 @@ export const ORDER_RULES: Rules = {
   },
 
   *'a child has ended when its parent has'(history) {
-    for (const parent of ordersOf(history))
-      for (const child of ['shipping', 'label'].flatMap((name) => parent.survey.runs[name]?.got ?? []))
+    for (const parent of [...ordersOf(history), ...surveyedRunsOf(history, 'plan')])
+      for (const child of CHILDREN.flatMap((name) => parent.survey.runs[name]?.got ?? []))
         if (child.id === parent.id && hasEnded(parent) && !hasEnded(child))
           yield `${parent.key} is ${parent.phase}, and ${child.key} is ${child.phase}`;
   },

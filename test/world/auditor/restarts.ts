@@ -49,7 +49,7 @@ function gapsIn({ began, ended }: Span, others: readonly Span[]): Span[] {
 }
 
 /** The longest time between two breaks in which the pipeline ran nothing. A backoff may begin anew after a break. */
-function idleMsIn(history: History, pipeline: string, span: Span): number {
+export function idleMsIn(history: History, pipeline: string, span: Span): number {
   const attempts = history.attempts.filter((one) => one.pipeline === pipeline && one.part !== 'consume');
   const idleMsOf = (part: Span) => gapsIn(part, attempts).reduce((sum, { began, ended }) => sum + ended - began, 0);
   return Math.max(0, ...gapsIn(span, breaksOf(history, pipeline)).map(idleMsOf));

@@ -5,6 +5,7 @@ import {
   at,
   between,
   type Call,
+  CHILDREN,
   covers,
   type History,
   isBefore,
@@ -22,9 +23,9 @@ import {
   type Span,
   type Target,
   timeOf,
+  WORKFLOWS,
 } from './history.ts';
 
-const CHILDREN = ['shipping', 'label'];
 const ENDS = ['done', 'failed', 'cancelled'];
 const FIRST_READ_MS = 50;
 
@@ -57,7 +58,7 @@ export function hasEnded({ phase }: Run): boolean {
 
 function mayBeCancelled(history: History, start: Call<'start'>, read: Span): boolean {
   // A workflow also takes a cancel that came before its start.
-  const since = start.pipeline === 'order' ? at(0) : start;
+  const since = WORKFLOWS.includes(start.pipeline) ? at(0) : start;
   return possible(history, 'cancel', start).some((cancel) => mayBeBetween(since, cancel, read));
 }
 
@@ -71,7 +72,7 @@ function firmCancelsOf(history: History, target: Target, read: Span): Call<'canc
 /** A failed job can change by a retry or a cancel. A read also shows a cancel that is not handled yet, and can still be dropped. */
 function isFinal(history: History, seen: Seen, until: Span): boolean {
   if (seen.phase === 'cancelled' && mayBeDropped(history, seen, until)) return false;
-  if (seen.phase !== 'failed' || seen.pipeline === 'order') return hasEnded(seen);
+  if (seen.phase !== 'failed' || WORKFLOWS.includes(seen.pipeline)) return hasEnded(seen);
   const calls = [...possible(history, 'retry', seen), ...possible(history, 'cancel', seen)];
   return !calls.some((call) => mayBeBetween(seen.isCurrent ? seen : (seen.start ?? seen), call, until));
 }
@@ -80,12 +81,12 @@ function mayHaveFailed(history: History, { given, key }: Call<'start'>, read: Sp
   if (given.child === undefined) return isLasting(given);
   const child = { pipeline: given.child, key: `${key}~` };
   const stops = [...possible(history, 'cancel', child), ...possible(history, 'erase', child)];
-  const isChildStopped = given.childTimeoutMs !== null || stops.some((call) => !isBefore(read, call));
+  const isChildStopped = typeof given.childTimeoutMs === 'number' || stops.some((call) => !isBefore(read, call));
   return given.mishap === 'fatal' || given.isDeclined === true || (given.child !== null && isChildStopped);
 }
 
 function hasCause(history: History, seen: Seen, start: Call<'start'>): boolean {
-  const isLast = (part: string): boolean => part === 'run' || part === 'finish';
+  const isLast = (part: string): boolean => ['run', 'finish', 'close'].includes(part);
   switch (seen.phase) {
     case 'done':
       return (
@@ -194,10 +195,9 @@ export const RUN_RULES: Rules = {
   },
 
   *'after a cancel, nothing begins that had not begun'(history) {
-    const forward = history.attempts.filter(({ part }) => ['run', 'charge', 'check', 'finish'].includes(part));
-    for (const first of forward.filter(
-      (one) => one === forward.find(({ id, part }) => id === one.id && part === one.part),
-    )) {
+    const parts = ['run', 'charge', 'check', 'finish', 'renew', 'notify', 'close'];
+    const forward = history.attempts.filter(({ part }) => parts.includes(part));
+    for (const first of forward.filter((one) => one === forward.find((other) => pieceOf(other) === pieceOf(one)))) {
       const start = startOf(history, first.id);
       if (start?.outcome !== 'acknowledged') continue;
       for (const cancel of firmCancelsOf(history, start, first))

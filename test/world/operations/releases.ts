@@ -5,7 +5,7 @@ import { pipelinesOf, VERSION_MAX } from '../app/program.ts';
 import { type Args, type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
 
 /** Restarts one process after the other, so that two releases run side by side. */
-export async function rollOut({ site }: World, change: Partial<Release>): Promise<void> {
+export async function rollOut({ site }: Pick<World, 'site'>, change: Partial<Release>): Promise<void> {
   site.release = { ...site.release, ...change };
   for (const service of site.services) await service.restart('stop');
 }

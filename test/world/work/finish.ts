@@ -7,6 +7,7 @@ import { TIMEOUT_MS } from '../app/outside.ts';
 import { pipelinesOf, type Shop, VERSION_MAX } from '../app/program.ts';
 import {
   acknowledged,
+  CHILDREN,
   jumpedIn,
   type Line,
   possible,
@@ -14,6 +15,7 @@ import {
   type RunViews,
   SCHEDULE_MS,
   type Survey,
+  WORKFLOWS,
 } from '../auditor/history.ts';
 import { Violation } from '../contracts.ts';
 import { consume } from './consumer.ts';
@@ -106,7 +108,7 @@ async function releaseAll(recorder: Recorder): Promise<void> {
 }
 
 async function retryAll(recorder: Recorder): Promise<void> {
-  for (const pipeline of restingPipelines(recorder).filter((one) => !['mirror', 'shipping', 'label'].includes(one))) {
+  for (const pipeline of restingPipelines(recorder).filter((one) => !['mirror', ...CHILDREN].includes(one))) {
     const everything = { pipeline, key: '', isPrefix: true, given: {} };
     if (pipeline === 'ledger')
       await recorder.call(0, { name: 'redrive', ...everything }, ({ app, nameOf }) => app.redrive(nameOf(pipeline)));
@@ -114,17 +116,19 @@ async function retryAll(recorder: Recorder): Promise<void> {
   }
   // A retry of a parent continues its child. Only the child of an erased parent needs its own.
   if (possible(recorder.history, 'erase').length > 0)
-    for (const pipeline of restingPipelines(recorder).filter((one) => one === 'shipping' || one === 'label'))
+    for (const pipeline of restingPipelines(recorder).filter((one) => CHILDREN.includes(one)))
       await ask(recorder, 0, (shop) => retryStuck(shop, pipeline));
 }
 
 export function retryStuck(shop: Shop, pipeline: string): Promise<number> {
-  return shop.runs(pipeline).retry({ phase: pipeline === 'order' || pipeline === 'shipping' ? 'held' : 'failed' });
+  return shop.runs(pipeline).retry({ phase: WORKFLOWS.includes(pipeline) ? 'held' : 'failed' });
 }
 
-/** A run that older code has held continues by itself, within five minutes. */
+/** A run that older code has held continues by itself, within five minutes. So does one that waits for its child's key. */
 function isAtRest({ phase, error = '' }: Run): boolean {
-  return phase === 'held' ? !error.includes('and the code has') : ['done', 'failed', 'cancelled'].includes(phase);
+  return phase === 'held'
+    ? !/and the code has|has another open run/.test(error)
+    : ['done', 'failed', 'cancelled'].includes(phase);
 }
 
 /** What `status` and `list` show as waiting or running. */

@@ -5,10 +5,12 @@ import { audit } from '../auditor/audit.ts';
 import { type Auditor, type StepKinds, Violation, type World } from '../contracts.ts';
 import { finish } from './finish.ts';
 import { OPERATION_STEPS } from './operation-steps.ts';
+import { PLAN_STEPS } from './plan-steps.ts';
+import { QUEUE_STEPS } from './queue-steps.ts';
 import { Recorder } from './recorder.ts';
 import { WORK_STEPS } from './work-steps.ts';
 
-export const WORK: StepKinds = { ...WORK_STEPS, ...OPERATION_STEPS };
+export const WORK: StepKinds = { ...WORK_STEPS, ...PLAN_STEPS, ...OPERATION_STEPS, ...QUEUE_STEPS };
 
 class RecordingAuditor extends Recorder implements Auditor {
   async finish(): Promise<void> {

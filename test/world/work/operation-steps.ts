@@ -1,6 +1,6 @@
 /** The operations that are public calls. Most end with a read, which has to reflect them. */
 
-import { acknowledged } from '../auditor/history.ts';
+import { acknowledged, CHILDREN } from '../auditor/history.ts';
 import type { StepKinds } from '../contracts.ts';
 import { cancelRun, drop, EVERY_KEY, erase, inPause } from './commands.ts';
 import { release, retryStuck } from './finish.ts';
@@ -13,7 +13,7 @@ export const OPERATION_STEPS: StepKinds = {
   pause: callStep({
     type: 'operation',
     pick: (chance, mix) => ({
-      pipeline: pickPipeline(chance, mix, ['ledger', 'mirror', 'mail', 'order', 'shipping', 'label']),
+      pipeline: pickPipeline(chance, mix, ['ledger', 'mirror', 'mail', 'order', 'plan', ...CHILDREN]),
       isTasksOnly: chance.chance(0.4),
       forMs: chance.pick([100, 3000, 10_000, 40_000]),
     }),
@@ -49,7 +49,7 @@ export const OPERATION_STEPS: StepKinds = {
     type: 'operation',
     weight: 0.5,
     pick: (chance, mix) => ({
-      pipeline: pickPipeline(chance, mix, [...QUEUES, 'shipping', 'label']),
+      pipeline: pickPipeline(chance, mix, [...QUEUES, ...CHILDREN]),
       keepRunning: chance.chance(0.3),
     }),
     play({ pipeline, keepRunning }, recorder, via) {
@@ -63,7 +63,7 @@ export const OPERATION_STEPS: StepKinds = {
   retry: callStep({
     type: 'operation',
     pick: (chance, mix) => ({
-      pipeline: pickPipeline(chance, mix, [...QUEUES, 'shipping', 'label']),
+      pipeline: pickPipeline(chance, mix, [...QUEUES, ...CHILDREN]),
       repairs: chance.chance(0.7),
     }),
     play({ pipeline, repairs }, recorder, via) {

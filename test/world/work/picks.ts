@@ -7,7 +7,7 @@ import { Recorder } from './recorder.ts';
 
 export const KEYS = ['acme/ada', 'acme/bob', 'zeta/cy', 'dee'];
 /** The pipelines whose runs a caller starts. */
-export const QUEUES = ['mail', 'report', 'order'];
+export const QUEUES = ['mail', 'report', 'order', 'plan'];
 
 interface CallStep<Own extends Args> extends Omit<StepKind<Own>, 'play'> {
   /** @param via  picks the process that makes the call */

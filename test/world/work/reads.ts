@@ -18,7 +18,15 @@ export async function readLines({ app, nameOf }: Shop, pipeline: string, key: st
   return (await app.stateOf<Line[]>(nameOf(pipeline), key)) ?? [];
 }
 
-function runOf(key: string, { event, phase, undoing, result, error }: WorkflowRun<Result>): Run {
+function notesOf({ event, steps, early }: WorkflowRun): string[] {
+  const earlier = [fieldsOf(event?.data).notes ?? []].flat().map(String);
+  const events = [...steps.map(({ result }) => result), ...early.map((one) => one.event)].map(fieldsOf);
+  return [...earlier, ...events.filter(({ type }) => type === 'note').map(({ id }) => String(id))];
+}
+
+function runOf(key: string, run: WorkflowRun<Result>): Run {
+  const { event, phase, undoing, result, error, round } = run;
+  const notes = notesOf(run);
   return {
     key,
     id: String(fieldsOf(event?.data).id),
@@ -26,6 +34,8 @@ function runOf(key: string, { event, phase, undoing, result, error }: WorkflowRu
     isUndoing: undoing !== undefined,
     result,
     error,
+    round,
+    ...(notes.length > 0 && { notes }),
   };
 }
 

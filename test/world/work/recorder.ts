@@ -1,7 +1,7 @@
 /** Makes the public calls of a story, and keeps the history that the auditor reads. */
 
 import { Outside, type Perform } from '../app/outside.ts';
-import { defineShop, parksIn, type Shop } from '../app/program.ts';
+import { defineShop, parksIn, type Shop, settingsOf } from '../app/program.ts';
 import {
   type Call,
   type Calls,
@@ -67,7 +67,7 @@ export class Recorder {
   }
 
   get history(): History {
-    const { kinds } = this.world.mix;
+    const { kinds, threads = 0 } = this.world.mix;
     return {
       trimmedSince: this.#trimmedSince,
       onKafkaSince: this.#onKafkaSince,
@@ -78,12 +78,14 @@ export class Recorder {
       surveys: this.surveys,
       failures: this.#failures,
       troubles: this.#troubles,
-      lives: [...this.#lives.values()],
+      lives: Array.from(this.#lives, ([{ host }, life]) => ({ ...life, version: host.release.version })),
       isAlone: this.world.site.services.length === 1,
       restores: this.#restores,
       jumps: this.#jumps,
       warnings: this.#warnings,
       growths: this.#growths,
+      firstSlots: settingsOf(this.world.mix, 1).concurrency,
+      threads,
       hasSchedule: kinds.includes('schedule'),
       hasConsumer: kinds.includes('consume'),
       parks: parksIn(this.world.mix),
@@ -199,6 +201,11 @@ export class Recorder {
   /** Resolves as soon as the process is ready, so the next call meets the end of its start. */
   async untilReady(via: number): Promise<void> {
     while (!this.#runningAt(via)?.isReady) await new Promise<void>((resolve) => this.#onReady.push(resolve));
+  }
+
+  async kill(via: number): Promise<void> {
+    const { services } = this.world.site;
+    await services[via % services.length]?.restart('kill');
   }
 
   /** Runs `act` once, as soon as the next process is ready. That may never happen. */

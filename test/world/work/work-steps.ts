@@ -15,7 +15,7 @@ const WAITS_MS = [0, 0, 0, 0, 5, 5, 40, 40, 400, 400, 3000, 12_000];
 const INSTANT = { waitMs: 0, mishap: 'none' } as const;
 const SLOW = { waitMs: 12_000, mishap: 'none' } as const;
 const BACKING_OFF = { waitMs: 0, mishap: 'much-later' } as const;
-const NEW_JOB = {
+export const NEW_JOB = {
   pipeline: 'mail',
   hasOwnKey: true,
   delayMs: 0,
@@ -26,12 +26,12 @@ const NEW_JOB = {
 const RESULT_MS = 45_000;
 const PAGE_ASKS_AFTER_MS = 100;
 
-function pickWork(chance: Prng): { waitMs: number; mishap: Mishap } {
+export function pickWork(chance: Prng): { waitMs: number; mishap: Mishap } {
   return { waitMs: chance.pick(WAITS_MS), mishap: chance.chance(0.3) ? chance.pick(MISHAPS) : 'none' };
 }
 
 /** See `Recorder.repeat`. */
-function pickAgain(chance: Prng): number | null {
+export function pickAgain(chance: Prng): number | null {
   return chance.chance(0.25) ? chance.pick([0, 20, 500, 5000]) : null;
 }
 
@@ -111,7 +111,7 @@ function keyOf({ owner, hasOwnKey }: ReturnType<typeof pickJob>, id: string): st
   return hasOwnKey ? `${owner}/job-${id.replaceAll('=', '')}.` : owner;
 }
 
-async function startJob(args: ReturnType<typeof pickJob>, recorder: Recorder, via: number): Promise<void> {
+export async function startJob(args: ReturnType<typeof pickJob>, recorder: Recorder, via: number): Promise<void> {
   const { pipeline, waitMs, mishap, delayMs, ifOpen, againAfterMs, awaitsResult } = args;
   const work = { id: recorder.newId(), waitMs, mishap };
   const key = keyOf(args, work.id);
