@@ -2,13 +2,13 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasOnlyLoopback } from '../support/loopback-only.ts';
 import { end, type KeysServer, own } from './keys/sides.ts';
 import type { BenchOptions } from './options.ts';
-import { cpuSeconds } from './process-cost.ts';
+import { countWakeUps, cpuSeconds, rssMib } from './process-cost.ts';
 import { restateSide } from './rivals/restate.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
@@ -105,26 +105,13 @@ async function startProgram(cwd: string): ReturnType<Side['start']> {
 async function measure(side: Side, idleSeconds: number): Promise<Sample> {
   const beganMs = performance.now();
   const { pids, stop } = await side.start();
-  const rss = (): number => pids.reduce((sum, pid) => sum + statusOf(`/proc/${pid}`, 'VmRSS') / 1024, 0);
-  const sample: Sample = { ms: performance.now() - beganMs, cpuMs: cpuSeconds(pids) * 1000, rss: rss() };
+  const sample: Sample = { ms: performance.now() - beganMs, cpuMs: cpuSeconds(pids) * 1000, rss: rssMib(pids) };
   if (idleSeconds > 0) {
     await delay(IDLE_AFTER_MS);
-    const before = wakeUpsOf(pids);
-    await delay(idleSeconds * 1000);
-    sample.wakeUps =
-      [...wakeUpsOf(pids)].reduce((sum, [id, count]) => sum + count - (before.get(id) ?? 0), 0) / idleSeconds;
-    sample.idleRss = rss();
+    sample.wakeUps = (await countWakeUps(pids, idleSeconds * 1000)) / idleSeconds;
+    sample.idleRss = rssMib(pids);
   }
   await stop();
   return sample;
 }
 
-/** By thread. */
-function wakeUpsOf(pids: readonly number[]): ReadonlyMap<string, number> {
-  const threads = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`));
-  return new Map(threads.map((thread) => [thread, statusOf(thread, 'voluntary_ctxt_switches')]));
-}
-
-function statusOf(folder: string, field: string): number {
-  return Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(readFileSync(`${folder}/status`, 'latin1'))?.[1]);
-}

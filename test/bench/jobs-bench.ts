@@ -39,7 +39,7 @@ export async function jobsBench(options: BenchOptions): Promise<void> {
   if (options.record) recordSection('jobs', text);
 }
 
-function* sidesFor({ sides, baseline }: BenchOptions): Generator<[string, Side]> {
+export function* sidesFor({ sides, baseline }: BenchOptions): Generator<[string, Side]> {
   if (sides !== 'theirs') yield ['ours', { kind: 'checkout', path: resolve(import.meta.dirname, '../../..') }];
   if (baseline !== undefined) yield ['baseline', { kind: 'checkout', path: resolve(baseline) }];
   if (sides === 'ours') return;

@@ -15,6 +15,7 @@ import { kafkaCommitsBench } from './kafka-commits-bench.ts';
 import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
+import { memoryBench } from './memory-bench.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { processesBench } from './processes-bench.ts';
 import { profileBench } from './profile-bench.ts';
@@ -32,6 +33,7 @@ const BENCHES = {
   zookeeper: zookeeperBench,
   client: clientBench,
   start: startBench,
+  memory: memoryBench,
   profile: profileBench,
   handlers: handlersBench,
   jobs: jobsBench,

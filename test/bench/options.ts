@@ -43,6 +43,8 @@ export const HELP = `npm run bench -- <name> [options]
               writes per second, watch latency
   start       time, memory and idle wake-ups of an app, beside Restate as in keys (--only one), and with 200 pipelines (--only many);
               an ensemble until its line "ready" and its first acknowledged write (--only ensemble)
+  memory      memory, the start and idle wake-ups of an app with jobs, beside BullMQ, with their floors. Needs a C compiler.
+              --only memory or start; --quick: without wake-ups and 200,000 jobs
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
   jobs        five loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
               --only flowing, paused, single, awaited or waiting, or several, separated by |
@@ -80,7 +82,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       start, keys, commits, kafka-commits, jobs, job-cost: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       memory, start, keys, commits, kafka-commits, jobs, job-cost: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well

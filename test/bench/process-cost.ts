@@ -1,6 +1,7 @@
 /** What processes cost, as the kernel counts it: CPU time from /proc/<pid>/stat, memory from /proc/<pid>/smaps_rollup. */
 
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 
 /** Linux shows times to user space in hundredths of a second on every architecture. */
 const TICKS_PER_SECOND = 100;
@@ -43,4 +44,25 @@ export function memoryMib(pids: readonly number[]): number {
     kib += Number(/^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1'))?.[1]);
   }
   return kib / 1024;
+}
+
+export function rssMib(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + statusOf(`/proc/${pid}`, 'VmRSS') / 1024, 0);
+}
+
+/** How often the threads of these processes wake up in the next `ms`. */
+export async function countWakeUps(pids: readonly number[], ms: number): Promise<number> {
+  const before = wakeUpsOf(pids);
+  await pause(ms);
+  return [...wakeUpsOf(pids)].reduce((sum, [id, count]) => sum + count - (before.get(id) ?? 0), 0);
+}
+
+/** By thread. */
+function wakeUpsOf(pids: readonly number[]): ReadonlyMap<string, number> {
+  const threads = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`));
+  return new Map(threads.map((thread) => [thread, statusOf(thread, 'voluntary_ctxt_switches')]));
+}
+
+function statusOf(folder: string, field: string): number {
+  return Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(readFileSync(`${folder}/status`, 'latin1'))?.[1]);
 }
