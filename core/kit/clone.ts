@@ -1,5 +1,7 @@
 /** `structuredClone`, several times as fast for small trees of plain objects and lists. Unlike it, this keeps symbol keys. */
 
+import { explainOverflow } from './deep-data.ts';
+
 const OBJECTS_MAX = 4096;
 const DEPTH_MAX = 32;
 /** For longer lists, `structuredClone` is faster than the check for extra properties. */
@@ -11,7 +13,12 @@ const NOT_PLAIN = Symbol('not plain');
 /** @throws DOMException for what cannot be cloned, such as a function */
 export function clone<Value>(value: Value): Value {
   const copy = copyOf(value, new SeenObjects(), 0);
-  return copy === NOT_PLAIN ? structuredClone(value) : (copy as Value);
+  if (copy !== NOT_PLAIN) return copy as Value;
+  try {
+    return structuredClone(value);
+  } catch (error) {
+    throw explainOverflow(error);
+  }
 }
 
 /** An object that appears twice has to stay one, and may be part of a cycle. */

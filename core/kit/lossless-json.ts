@@ -1,5 +1,7 @@
 /** JSON that refuses what it would silently turn into `{}` or null. */
 
+import { stringifyData } from './deep-data.ts';
+
 /** Called with the name of a property that is a function. JSON leaves it out. */
 export type OnDropped = (name: string) => void;
 
@@ -10,7 +12,7 @@ const PLAIN_DEPTH_MAX = 32;
 export function losslessJson(whole: unknown, what: string, onDropped?: OnDropped): string {
   // A replacer makes `stringify` several times slower.
   if (isPlain(whole, PLAIN_DEPTH_MAX)) return JSON.stringify(whole);
-  return JSON.stringify(whole, function (this: Readonly<Record<string, unknown>>, name: string, value: unknown) {
+  return stringifyData(whole, function (this: Readonly<Record<string, unknown>>, name: string, value: unknown) {
     if (typeof value === 'function') onDropped?.(name);
     // `toJSON` has run by now, and has turned an invalid Date into null.
     const lost = lostIn(value ?? this[name]);

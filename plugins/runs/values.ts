@@ -83,6 +83,8 @@ export function asStored(whole: unknown, what: string, warn?: (text: string) => 
   try {
     text = JSON.stringify(whole, visit);
   } catch (error) {
+    if (String(error).startsWith('RangeError: Maximum call stack'))
+      throw new UsageError(`${what} is nested too deeply: use at most 1000 levels`);
     throw new UsageError(`${what} is not JSON (${propertiesOf(error).message}): use plain data`);
   }
   if (text === undefined) return undefined;

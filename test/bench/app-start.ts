@@ -114,4 +114,3 @@ async function measure(side: Side, idleSeconds: number): Promise<Sample> {
   await stop();
   return sample;
 }
-

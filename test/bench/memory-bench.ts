@@ -156,7 +156,8 @@ function add({ cells }: Column, row: Row, figure: number): void {
 }
 
 function tableOf(columns: readonly Column[]): string {
-  const show = (figure: number): string => figure.toLocaleString('en-US', { maximumFractionDigits: figure < 10 ? 1 : 0 });
+  const show = (figure: number): string =>
+    figure.toLocaleString('en-US', { maximumFractionDigits: figure < 10 ? 1 : 0 });
   const rows = Object.entries(ROWS).map(([row, [title, target]]) => [
     title,
     ...columns.map(({ cells }) => cells[row as Row]?.map(show).join('; ') ?? '–'),

@@ -81,13 +81,13 @@ t('a backup folder fails until its share is mounted, and is not created', async 
 });
 
 for (const replicas of [1, 3]) {
-  t(`the data directory of ${replicas} that run is told with the process that has it`, async () => {
+  t(`doctor passes beside ${replicas} running replicas, and names their process`, async () => {
     configure({ replicas, clientPort: 0, dataDir: './data' });
     const running = await startThreadkeeper(['--no-pipelines'], { cwd: directory.path });
     try {
-      const { exitCode, failures } = await doctor();
-      assert.is(exitCode, 1);
-      assert.match(failures[0]?.found ?? '', `in use by process ${running.pid}`);
+      const { exitCode, findings } = await doctor();
+      assert.is(exitCode, 0);
+      assert.match(findings.find(({ check }) => check === 'process')?.found ?? '', `in use by process ${running.pid}`);
     } finally {
       await running.kill9();
     }

@@ -326,7 +326,7 @@ t('without a password a remote caller gets no session, and a read-only one chang
   await assert.rejects(readOnly.remote.set(sale, { percent: 1 }), /read-only/);
   assert.is((await readOnly.remote.status()).invalidZnodes, undefined);
   const stranger = app({ remote: { url: readOnly.url, password: 'wrong' } });
-  await assert.rejects(stranger.get(sale), /a password is required/);
+  await assert.rejects(stranger.get(sale), /the password is wrong/);
 });
 
 t('get and watch hide the secrets that an earlier release has stored, as the page does', async () => {

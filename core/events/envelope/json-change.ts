@@ -9,16 +9,16 @@ export interface JsonChange {
   readonly kind?: string;
 }
 
-/** Deeper data is assumed to be a cycle. */
 const DEPTH_MAX = 200;
 const CYCLE = 'a cycle';
+const TOO_DEEP = { text: `: it is nested too deeply, with more than ${DEPTH_MAX} levels`, isLoss: true, kind: 'depth' };
 
 /**
  * Returns the first loss, or else the first change, or null if readers get an equal value.
  * @param root  the value's name in the message
  */
 export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
-  const change = value === undefined ? null : changeIn(value, 0);
+  const change = value === undefined ? null : firstChangeIn(value);
   return change === null ? null : { ...change, text: root + change.text };
 }
 
@@ -28,8 +28,9 @@ export function jsonLossesIn(value: unknown, root: string): readonly (readonly [
   const kinds: string[] = [];
   // Each search in a cycle would go round it again.
   while (value !== undefined && !kinds.includes(CYCLE)) {
-    const change = changeIn(value, 0, kinds);
-    if (change?.kind === undefined) break;
+    const change = firstChangeIn(value, kinds);
+    // JSON keeps deep data. A topic that does not take it refuses the event.
+    if (change?.kind === undefined || change.kind === TOO_DEEP.kind) break;
     kinds.push(change.kind);
     losses.push([change.kind, root + change.text]);
   }
@@ -46,7 +47,7 @@ function anyChangeIn(value: unknown, depth: number, skipped?: readonly string[])
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return null;
   if (typeof value === 'number') return Number.isFinite(value) ? null : loss(String(value));
   if (typeof value !== 'object') return loss(value === undefined ? 'undefined' : `a ${typeof value}`);
-  if (depth === DEPTH_MAX) return loss(CYCLE);
+  if (depth === DEPTH_MAX) return TOO_DEEP;
   const isList = Array.isArray(value);
   const own = isList ? null : changeOfObject(value);
   if (own !== null) return own;
@@ -60,6 +61,23 @@ function anyChangeIn(value: unknown, depth: number, skipped?: readonly string[])
     first ??= placed;
   }
   return first;
+}
+
+/** A cycle has no end, so it reaches the limit too. Only then do we ask which of the two it is. */
+function firstChangeIn(whole: unknown, skipped?: readonly string[]): JsonChange | null {
+  const change = changeIn(whole, 0, skipped);
+  if (change?.kind !== TOO_DEEP.kind || !hasCycle(whole)) return change;
+  const cycle = loss(CYCLE);
+  return { ...cycle, text: change.text.replace(TOO_DEEP.text, cycle.text) };
+}
+
+function hasCycle(value: unknown): boolean {
+  try {
+    JSON.stringify(value);
+    return false;
+  } catch (error) {
+    return /circular|cyclic/.test(String(error));
+  }
 }
 
 function changeOfObject(value: object): JsonChange | null {

@@ -9,6 +9,7 @@
  * Source: CloudEvents specification 1.0.2, "Kafka Protocol Binding".
  */
 
+import { stringifyData } from '../../kit/deep-data.ts';
 import { parseJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { encodingOf, utf8In } from '../../kit/saved-text.ts';
@@ -129,7 +130,7 @@ export function kindOf({ data, data_base64: base64 }: CloudEvent, usual: UsualKi
 /** The record's value, as bytes or as text. */
 export function recordValue({ data, data_base64: base64 }: CloudEvent, kind: DataKind): Buffer | string | null {
   if (base64 !== undefined) return Buffer.from(base64, 'base64');
-  return kind === 'text' ? String(data) : (JSON.stringify(data) ?? null);
+  return kind === 'text' ? String(data) : (stringifyData(data) ?? null);
 }
 
 function readStructured({ value, headers }: KafkaRecord): { readonly event: CloudEvent; readonly text: string } | null {

@@ -1,5 +1,6 @@
 /** Checks the arguments of `setState`, in the caller's process. */
 
+import { stringifyData } from '../../kit/deep-data.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
 import { parseEntryChanges } from '../entries/entries.ts';
 import { isRecord } from '../envelope/envelope.ts';
@@ -35,5 +36,5 @@ export function stateChangeOf(key: string, change: KeyChange, { ifState, raw }: 
   parseEntryChanges(entries, onFunction, ENTRIES_BYTES_MAX);
   parseLabels(labels ?? null);
   taskValueText(tasks, 'tasks', ENTRIES_BYTES_MAX);
-  return { ...JSON.parse(text), ...JSON.parse(JSON.stringify({ entries, labels, tasks, raw })) };
+  return { ...JSON.parse(text), ...JSON.parse(stringifyData({ entries, labels, tasks, raw })) };
 }

@@ -1,5 +1,6 @@
 /** Checks the `tasks` of a handler's result, and what `runTask` returns or throws. Turns them into plain data. */
 
+import { stringifyData } from '../../kit/deep-data.ts';
 import {
   derived,
   type Field,
@@ -134,7 +135,7 @@ function parseProgress(at: string, progress: unknown): NonNullable<TaskChange['i
   const text = taskValueText(value, `${at}.value`);
   if (!Array.isArray(chunks)) throw new RefusedError(`${at}.chunks: expected a list`);
   const lines = JSON.parse(taskValueText(chunks, `${at}.chunks`))
-    .map((chunk: unknown) => JSON.stringify(chunk))
+    .map((chunk: unknown) => stringifyData(chunk))
     .join('\n');
   if (type === null) return { ...fields, hasEnded: false, value: text, lines };
   const end = type === 'done' ? { type, result: text } : { type, error: plainErrorOf(value) };

@@ -6,7 +6,7 @@
 export type Level = 'ok' | 'warn' | 'fail';
 
 export interface Finding {
-  /** One of `node`, `cache`, `memory`, `files`, `clock`, `port`, `directory`, `disk`, `backup`. */
+  /** One of `node`, `cache`, `memory`, `files`, `clock`, `process`, `port`, `directory`, `disk`, `backup`. */
   readonly check: string;
   readonly level: Level;
   /** The state that was found. */
@@ -22,6 +22,8 @@ export interface PortFact {
   readonly port: number;
   /** Whether `start` continues if the port is in use. Default false. */
   readonly isOptional?: boolean;
+  /** Whether a process runs on this configuration's data directory. Then its ports should be in use. */
+  readonly isRunning?: boolean;
   /** The error code of binding it; null: it is free. */
   readonly error: string | null;
 }
@@ -30,7 +32,6 @@ export interface DirectoryFact {
   readonly path: string;
   /** Why it cannot be used, with the path; null: it can. */
   readonly problem: string | null;
-  readonly isInUse?: boolean;
   readonly freeBytes: number | null;
   readonly lacksSockets?: boolean;
   readonly ignoresCase?: boolean;
@@ -110,10 +111,12 @@ export function judgeClock(nowMs: number, directories: readonly DirectoryFact[])
   return finding('clock', 'warn', found, 'the clock was set back: check it and its time server');
 }
 
-export function judgePort({ use, host, port, error, isOptional = false }: PortFact): Finding {
+export function judgePort({ use, host, port, error, isOptional = false, isRunning }: PortFact): Finding {
   const where = `${use}: ${host}:${port}`;
   if (port === 0) return finding('port', 'ok', `${use}: any free port`, '');
   if (error === null) return finding('port', 'ok', `${where} is free`, '');
+  if (error === 'EADDRINUSE' && isRunning)
+    return finding('port', 'ok', `${where} is in use, as expected while Threadkeeper runs`, '');
   if (error === 'EADDRINUSE') {
     return finding(
       'port',
@@ -129,14 +132,13 @@ export function judgePort({ use, host, port, error, isOptional = false }: PortFa
   return finding('port', 'fail', `${where}: ${error}`, 'choose another port');
 }
 
-export function judgeDirectory({ path, problem, isInUse, freeBytes, syncMs }: DirectoryFact): Finding {
-  if (problem !== null && isInUse)
-    return finding(
-      'directory',
-      'fail',
-      problem,
-      'if that is this project, check it with threadkeeper status, or stop it first',
-    );
+/** @param holder  says which process has the data directory */
+export function judgeRunning(holder: string): Finding {
+  const advice = 'check that process with threadkeeper status, and stop it before another `start`';
+  return { check: 'process', level: 'ok', found: holder, advice };
+}
+
+export function judgeDirectory({ path, problem, freeBytes, syncMs }: DirectoryFact): Finding {
   if (problem !== null) return finding('directory', 'fail', problem, 'choose another directory, or solve this problem');
   const free = freeBytes === null ? '' : `, ${mebibytes(freeBytes)} free`;
   const sync = syncMs === null ? '' : `, a synced write takes ${syncMs.toFixed(1)} ms`;

@@ -50,6 +50,7 @@ import {
   judgeMemory,
   judgeNode,
   judgePort,
+  judgeRunning,
   type PortFact,
 } from './doctor-findings.ts';
 import { ExitCode } from './exit-code.ts';
@@ -74,14 +75,25 @@ export async function runDoctor(files: readonly string[], { json }: { readonly j
 
 async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
   const nowMs = wallMs();
-  const refused = ensemble.inMemory ? [] : placesOf(ensemble).flatMap((place) => whyRefused(place, nowMs) ?? []);
+  const places = ensemble.inMemory ? [] : placesOf(ensemble);
+  const holders = places.flatMap((place) => holderOf(place, nowMs) ?? []);
+  const isRunning = holders.length > 0;
+  // The files of a running ensemble change all the time, and it has passed these checks.
+  const refused = isRunning ? [] : places.flatMap((place) => whyRefused(place) ?? []);
   const directories = refused.length > 0 ? refused : directoriesOf(ensemble).map(lookAtDirectory);
   const ports: PortFact[] = [];
   // One after the other: two settings may name the same port.
   for (const { key, use, host, port } of allPorts(ensemble)) {
     const error = port === 0 ? null : await listenError(host, port);
     const isOptional = key === 'ui' || (key === 'kafkaPort' && ensemble.kafkaPortFallback);
-    ports.push({ use, host, port, isOptional, error: error === null ? null : (error.code ?? error.message) });
+    ports.push({
+      use,
+      host,
+      port,
+      isOptional,
+      isRunning,
+      error: error === null ? null : (error.code ?? error.message),
+    });
   }
   return [
     judgeNode(process.versions.node),
@@ -89,6 +101,7 @@ async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
     judgeMemory(availableBytes(ensemble), ensemble.servers.length),
     judgeFiles(openFilesLimit()),
     judgeClock(nowMs, directories),
+    ...holders.map(judgeRunning),
     ...ports.map(judgePort),
     ...directories.map(judgeDirectory),
     ...directories.slice(0, 1).flatMap(judgeDisk),
@@ -148,14 +161,23 @@ function readMemAvailable(): number | null {
   }
 }
 
-/** Why `start` would refuse a data directory: in use, of another layout, damaged. Null: it would not. */
-function whyRefused(place: DataDirectorySpec, nowMs: number): DirectoryFact | null {
-  const { path, logPath = path } = place;
+/** Names the process that runs on the directory. */
+function holderOf({ path, logPath = path }: DataDirectorySpec, nowMs: number): string | null {
   try {
-    // This check comes first, because the files of a running ensemble change all the time.
     for (const root of new Set([path, logPath])) {
       if (statSync(root, { throwIfNoEntry: false })?.isDirectory()) refuseIfInUse(root, nowMs);
     }
+    return null;
+  } catch (error) {
+    // `whyRefused` reports a directory that cannot be read.
+    return error instanceof DirectoryInUseError ? error.message : null;
+  }
+}
+
+/** Why `start` would refuse a data directory: of another layout, or damaged. Null: it would not. */
+function whyRefused(place: DataDirectorySpec): DirectoryFact | null {
+  const { path } = place;
+  try {
     // A start completes the last step of a backup, and only then are its files in place.
     if (unfinishedStep(path) !== null) return null;
     const problem = backupProblem(place);
@@ -164,8 +186,7 @@ function whyRefused(place: DataDirectorySpec, nowMs: number): DirectoryFact | nu
     readSessionSecret(path);
     return null;
   } catch (error) {
-    const isInUse = error instanceof DirectoryInUseError;
-    return { path, freeBytes: null, syncMs: null, newestMs: null, problem: messageOf(error), isInUse };
+    return { path, freeBytes: null, syncMs: null, newestMs: null, problem: messageOf(error) };
   }
 }
 

@@ -1,10 +1,10 @@
 /** `threadkeeper restore DIR`: downloads a moment of a continuous backup. It takes no lease, and changes nothing in the backup. */
 
-import fs from 'node:fs';
 import { resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import { ConfigError, isSystemError, messageOf } from '../../../core/kit/errors.ts';
 import type { BackupSettings } from '../../ensemble/replica/ensemble-config.ts';
+import { makePrivateDirectory } from '../../ensemble/storage/data-directory.ts';
 import { lockDirectory } from '../../ensemble/storage/directory-lock.ts';
 import { isStorageError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
@@ -64,7 +64,7 @@ export async function restoreInto(
   const found = await readHead(location);
   if (found === null) throw new BackupError(`${location.name} holds no continuous backup`);
   const moment = await findMoment(location, found.head, atMs, (text) => console.error(`threadkeeper: ${text}`));
-  fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
+  makePrivateDirectory(folder);
   const lock = lockDirectory(folder, { onLost: () => undefined, now: wallMs });
   const progress = progressLine('downloaded');
   try {

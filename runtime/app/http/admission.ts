@@ -42,7 +42,10 @@ export function admit({ method, isApi, headers }: PageHead, { host, password }: 
     return refuseName(called, host);
   }
   const login = password === null ? { user: null } : loginOf(one(headers.authorization), password);
-  if (login === null) return refuse(401, 'a password is required', ASK_PASSWORD);
+  if (login === null) {
+    const text = one(headers.authorization) === '' ? 'a password is required' : 'the password is wrong';
+    return refuse(401, text, ASK_PASSWORD);
+  }
   if (!isApi) return login;
   const isProxied = isOtherOrigin(headers) && one(headers['x-requested-with']) === 'threadkeeper';
   const refusal = refusalOfOtherSites({ method, headers }, { isProxied });

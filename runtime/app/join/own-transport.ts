@@ -8,6 +8,7 @@
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { withRecordJson } from '../../../core/events/envelope/record-json.ts';
+import { stringifyData } from '../../../core/kit/deep-data.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { JSON_LEVELS_MAX } from '../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
@@ -206,7 +207,7 @@ function copyOfError(error: unknown): unknown {
 
 function copyOf<Params extends object>(params: Params): Params {
   // The fields of the call check the copy.
-  return parse(JSON.stringify(params)) as Params;
+  return parse(stringifyData(params)) as Params;
 }
 
 /** @throws TypeError for JSON that is nested too deeply, as the HTTP API does. A short text cannot be */

@@ -5,6 +5,7 @@
  * The last parameter of each method is for a call that this process's own runtime has begun, and has left open in its stop.
  */
 
+import { stringifyData } from '../../../core/kit/deep-data.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { storedUntil } from '../operations/publish-queue.ts';
 import { OPERATIONS, type OperationName, type ParamsOf, type ResultOf, routeOf } from '../operations/table.ts';
@@ -30,14 +31,14 @@ export class HttpTransport implements Transport {
     { isRepeated = false } = {},
   ): Promise<ResultOf<Name>> {
     const { inStop, isLong } = OPERATIONS[name];
-    const body = JSON.stringify(params);
+    const body = stringifyData(params);
     const repeat = inStop === 'repeats' ? () => body : undefined;
     const options = { repeat, isRepeated, signal, isLong, onStored };
     return valueIn(await this.link.call<Outcome<ResultOf<Name>>>(routeOf(name), body, options));
   }
 
   async request(params: RequestParams, limits: RequestLimits, { isRepeated = false } = {}): Promise<unknown> {
-    const body = JSON.stringify(params);
+    const body = stringifyData(params);
     const repeat = params.onDuplicate === 'reply' ? () => body : undefined;
     return valueIn(await this.link.request(body, { ...limits, repeat, isRepeated }));
   }

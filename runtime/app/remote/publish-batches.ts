@@ -6,6 +6,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import { recordsJsonOf } from '../../../core/events/envelope/record-json.ts';
+import { stringifyData } from '../../../core/kit/deep-data.ts';
 import type { Stored } from '../operations/publish-queue.ts';
 import type { PublishCall, Transport } from '../operations/transport.ts';
 
@@ -24,7 +25,7 @@ export class PublishBatches {
 
   publish(topic: string, events: readonly EventInit[]): Promise<Stored> {
     return new Promise((resolve, reject) => {
-      const json = JSON.stringify(events);
+      const json = stringifyData(events);
       const carried = recordsJsonOf(events);
       const records = carried && JSON.stringify(carried);
       const bytes = Buffer.byteLength(json) + Buffer.byteLength(records ?? '');

@@ -257,8 +257,19 @@ function prepare(path: string, options: LockOptions): DirectoryLock {
 
 /** A directory that has files keeps its mode: its owner may have opened it on purpose. */
 export function makePrivateDirectory(path: string): void {
+  const isNew = !fs.existsSync(path);
   nodeFileSystem.makeDirectory(path, 0o700);
   if (fs.readdirSync(path).every((name) => name === 'lost+found')) closeToOthers(path);
+  if (isNew) hideFromGit(path);
+}
+
+/** Otherwise `git add -A` would commit the session secret. A folder that was there before may be the user's project. */
+function hideFromGit(path: string): void {
+  try {
+    fs.writeFileSync(`${path}/.gitignore`, '*\n', { mode: 0o600 });
+  } catch {
+    // The next write reports what is wrong with the disk.
+  }
 }
 
 /** The group keeps its permissions, because volumes of containers are shared through it. */

@@ -36,7 +36,7 @@ export class AttemptReport {
 }
 
 /** When the event could first have been handled. Null if it has no time. */
-export function dueAtMsOf({ time, notbefore }: CloudEvent): number | null {
+export function dueAtMsOf({ time, notbefore }: CloudEvent, storedMs: number | undefined): number | null {
   const msOf = (text: unknown): number => (typeof text === 'string' ? Date.parse(text) || 0 : 0);
-  return Math.max(msOf(time), msOf(notbefore)) || null;
+  return Math.max(storedMs ?? msOf(time), msOf(notbefore)) || null;
 }

@@ -9,6 +9,7 @@ import { EventBatchWriter } from '../../../core/events/records/event-batch-write
 import { eventIn, type RecordOrigin, rawRecordIn } from '../../../core/events/records/event-reader.ts';
 import { type RecordView, recordsIn } from '../../../core/events/records/record-view.ts';
 import { readMarker } from '../../../core/events/records/transaction-marker.ts';
+import { EVENT_LEVELS_MAX } from '../../../core/kit/deep-data.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { decompress } from '../storage/records/batch-compression.ts';
 
@@ -47,7 +48,6 @@ const writer = new EventBatchWriter();
 const ATTRIBUTES_BYTES = 200;
 /** Room for attributes in a batch of one large event. */
 const ATTRIBUTES_ROOM = 64 << 10;
-const DEPTH_MAX = 64;
 /** From this size on, the exact size is measured: a character takes up to three bytes. */
 const LARGE_BYTES = BATCH_BYTES_MAX >>> 2;
 
@@ -247,8 +247,8 @@ function valueBytes(value: unknown, depth: number): number {
     }
     return 8;
   }
-  if (depth > DEPTH_MAX)
-    throw new RangeError(`data: expected a JSON value, found one that is deeper than ${DEPTH_MAX}`);
+  if (depth > EVENT_LEVELS_MAX)
+    throw new RangeError(`data: expected a JSON value, found one that is deeper than ${EVENT_LEVELS_MAX}`);
   let bytes = 2;
   // Not by Object.entries, which makes a list and a pair for each field: this runs for every event.
   for (const name in value) {

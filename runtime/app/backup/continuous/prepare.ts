@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isSystemError, messageOf } from '../../../../core/kit/errors.ts';
 import type { BackupSettings, EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
-import { checkDataDirectory } from '../../../ensemble/storage/data-directory.ts';
+import { checkDataDirectory, makePrivateDirectory } from '../../../ensemble/storage/data-directory.ts';
 import { lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError, DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
 import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
@@ -258,7 +258,7 @@ async function fill(location: Location, options: PrepareOptions): Promise<Head |
   const { dataDir } = config;
   const isInterrupted = fs.existsSync(join(dataDir, CLAIM_FILE));
   if (!isInterrupted) for (const place of placesOf(config)) checkDataDirectory(place);
-  nodeFileSystem.makeDirectory(dataDir, 0o700);
+  makePrivateDirectory(dataDir);
   const lock = lockDirectory(dataDir, { onLost: () => undefined, now: wallMs });
   try {
     // Before the lock, another process could fill it.

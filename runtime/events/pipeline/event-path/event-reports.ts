@@ -64,7 +64,8 @@ export class EventReports implements CallWatcher {
     }
     const error = call.notes?.error ? errorIn(call.notes.error) : failure && errorOf(failure);
     const isFirst = facts.kind !== 'onFailure' && !event.failure;
-    new AttemptReport(hooks, facts, cause).end({ outcome, ms: call.ms, error }, isFirst ? dueAtMsOf(cause) : null);
+    const dueAtMs = isFirst ? dueAtMsOf(cause, event.delivery.timeMs) : null;
+    new AttemptReport(hooks, facts, cause).end({ outcome, ms: call.ms, error }, dueAtMs);
   }
 
   #reportTurn({ notes = {}, ms }: WatchedCall, facts: AttemptFacts, cause: CloudEvent): void {

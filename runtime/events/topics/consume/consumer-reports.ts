@@ -59,7 +59,7 @@ export class ConsumerReports {
     const values = all.map(({ valueFor }) => valueFor(report.attempt, 'main'));
     const fromMs = clock.elapsedMs();
     const end = (outcome: AttemptOutcome, error?: unknown): void =>
-      report.end({ outcome, ms: clock.elapsedMs() - fromMs, error }, dueAtMsOf(first.event));
+      report.end({ outcome, ms: clock.elapsedMs() - fromMs, error }, dueAtMsOf(first.event, first.timeMs));
     // Work that ignores its signal may never end.
     const onAbort = (): void => end('aborted');
     call.signal.addEventListener('abort', onAbort);

@@ -32,6 +32,7 @@ interface WorkMeterOptions {
 
 export class WorkMeter {
   readonly #options: WorkMeterOptions;
+  readonly #createdMs: number;
   /** Events that the scheduler does not have yet, and the wall time since which there have been some. */
   #unread = { count: 0, sinceMs: Infinity };
   #asking: Promise<void> | null = null;
@@ -39,6 +40,7 @@ export class WorkMeter {
 
   constructor(options: WorkMeterOptions) {
     this.#options = options;
+    this.#createdMs = options.clock.now();
   }
 
   /** Makes the next `read` current: waits for the partitions of a start, and asks the broker. Never rejects. */
@@ -112,15 +114,21 @@ export class WorkMeter {
     return readMs === Infinity ? this.#unread.sinceMs : readMs;
   }
 
-  /** An event's `time` includes its wait in the topic, and in earlier processes. */
   #heldSinceMs({ wallMs, elapsedMs }: Instant): number {
     const first = this.#options.sink.intake.scheduler.firstWaiting();
     if (first === null) return Infinity;
-    const { event, offset } = first.delivery;
+    const { event, offset, timeMs } = first.delivery;
     first.shrink();
     const joinedMs = wallMs - (elapsedMs - first.joinedMs);
-    // A redriven event keeps its original `time`, so its wait counts from when it was queued again.
-    const sentMs = (offset >= 0 && Date.parse(event.time ?? '')) || joinedMs;
+    // A redriven event keeps its original time, so its wait counts from when it was queued again.
+    const sentMs = offset < 0 ? joinedMs : (timeMs ?? this.#publishedMs(event.time) ?? joinedMs);
     return Math.min(joinedMs, Math.max(sentMs, first.dueMs, timesOf(event).notBeforeMs ?? 0));
+  }
+
+  /** Stands in for a missing timestamp. In memory, an event's `time` from before our start is about the past, as in a replay. */
+  #publishedMs(time = ''): number | null {
+    const timeMs = Date.parse(time);
+    const earliestMs = this.#options.sink.intake.store.kind === 'durable' ? 0 : this.#createdMs;
+    return timeMs >= earliestMs ? timeMs : null;
   }
 }
