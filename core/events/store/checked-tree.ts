@@ -263,7 +263,11 @@ export class CheckedTree {
 
   #page(id: number, sum: number | null | undefined): Page {
     const known = sum === null ? this.#changedPages.get(id) : this.#pages.get(id);
-    if (known !== undefined) return known;
+    return known ?? this.#readPage(id, sum);
+  }
+
+  /** Inside `#page`, its closure would make every lookup allocate. */
+  #readPage(id: number, sum: number | null | undefined): Page {
     const text = this.#checked(id, sum);
     const [isLeaf, suffixes, refs, sums, prefix = ''] = JSON.parse(text);
     const keys = prefix === '' ? suffixes : suffixes.map((suffix: string) => prefix + suffix);
