@@ -35,7 +35,7 @@ export function watchGarbage(signal?: AbortSignal): void {
   periodicChecks.add(LOOK_MS, limitGarbage, signal);
 }
 
-function allocatedBytes(): number {
+export function allocatedBytes(): number {
   const heap = getHeapStatistics();
   return heap.used_heap_size + heap.external_memory;
 }

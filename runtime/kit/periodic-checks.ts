@@ -45,6 +45,10 @@ export class PeriodicChecks {
     this.#thread = thread;
   }
 
+  get isResting(): boolean {
+    return this.#pace === 'resting';
+  }
+
   /** @returns a function that removes the check, as `signal` does */
   add(everyMs: number, run: () => void, signal?: AbortSignal): () => void {
     const check = { everyMs, run, ranMs: this.#thread.nowMs() };

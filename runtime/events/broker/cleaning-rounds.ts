@@ -4,6 +4,7 @@
  */
 
 import { monotonicMs } from '../../kit/clock.ts';
+import { periodicChecks } from '../../kit/periodic-checks.ts';
 
 /** Work without a pause, unless one step takes longer. */
 const SLICE_MS = 5;
@@ -57,7 +58,9 @@ export class CleaningRounds<Partition extends object> {
 
   #step(partition: Partition): boolean {
     try {
-      return this.#options.clean(partition);
+      const hasMore = this.#options.clean(partition);
+      if (hasMore) periodicChecks.noteWork();
+      return hasMore;
     } catch (error) {
       this.#retryAt.set(partition, this.#round + ROUNDS_AFTER_FAILURE);
       this.#options.onFailure(partition, error);

@@ -9,6 +9,7 @@ import { openPortLink } from '../../kit/bus/port-link.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { watchGarbage } from '../../kit/container-garbage.ts';
 import type { Log } from '../../kit/logger.ts';
+import { collectAtRest } from '../../kit/resting-garbage.ts';
 import type { Broker } from './broker.ts';
 import type { KafkaService } from './kafka-service.ts';
 import { openListener } from './open-listener.ts';
@@ -27,6 +28,7 @@ class PartitionOwners implements LinkService {
     this.#replica = replica;
     this.#log = log;
     watchGarbage(this.#closing.signal);
+    collectAtRest(this.#closing.signal);
   }
 
   serve({ port, directory, kafka }: ServedLink): void {
