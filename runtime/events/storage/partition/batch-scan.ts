@@ -60,7 +60,7 @@ export interface ScanOptions {
   /** Bytes read at once. */
   readonly chunkBytes: number;
   /** See `ChunkOptions`. */
-  readonly memory?: ReadMemory | undefined;
+  readonly memory?: Pick<ReadMemory, 'take'> | undefined;
 }
 
 const UNREADABLE = 'the disk cannot read it (EIO)';

@@ -15,6 +15,7 @@ import {
 } from '../../../../core/events/log/partition/compaction.ts';
 import type { RecordView } from '../../../../core/events/records/record-view.ts';
 import { readMarker } from '../../../../core/events/records/transaction-marker.ts';
+import { ScanMemory } from '../segments/read-memory.ts';
 import type { FoundBatch } from './batch-scan.ts';
 import { batchWith, CHUNK_BYTES, type CleaningOptions, RewritePass, recordsOf, type Slices } from './rewrite-pass.ts';
 import type { Segment } from './segment.ts';
@@ -69,10 +70,12 @@ export class CompactionPass extends RewritePass {
     const { sources, cleanTo } = this.#options;
     for (const segment of sources) {
       if (segment.endOffset <= cleanTo) continue;
-      const scan = segment.scan(segment.index().positionOf(cleanTo), CHUNK_BYTES);
+      const memory = new ScanMemory();
+      const scan = segment.scan(segment.index().positionOf(cleanTo), CHUNK_BYTES, { memory });
       try {
         for (let found = scan.next(); found !== null; found = scan.next()) {
           if (found.type === 'batch' && !this.#note(found)) return;
+          memory.freeEarlier();
           if (this.isSliceOver(found)) yield;
         }
       } finally {

@@ -19,6 +19,7 @@ import { batchOf } from '../../../../core/events/records/record-batch-writer.ts'
 import { type RecordView, recordsIn } from '../../../../core/events/records/record-view.ts';
 import type { SyncCallback } from '../../../ensemble/storage/file-system.ts';
 import { compressBatch, decompress } from '../records/batch-compression.ts';
+import { ScanMemory } from '../segments/read-memory.ts';
 import type { Damage, FoundBatch } from './batch-scan.ts';
 import type { CleanupOffsets } from './sealing.ts';
 import type { Segment, SegmentOptions } from './segment.ts';
@@ -94,7 +95,8 @@ export abstract class RewritePass {
     file: SegmentDraft,
     endOffset: number,
   ): Slices<Pick<Damage, 'position' | 'reason'> | null> {
-    const scan = segment.scan(0, CHUNK_BYTES);
+    const memory = new ScanMemory();
+    const scan = segment.scan(0, CHUNK_BYTES, { memory });
     try {
       for (let from = segment.baseOffset, epoch = 0; from < segment.endOffset; ) {
         const found = scan.next();
@@ -104,6 +106,7 @@ export abstract class RewritePass {
           const batch = this.remainsOf(found, from === endOffset);
           if (batch === 'unreadable') return { position: found.position, reason: 'a batch does not decode' };
           if (batch !== null) file.add(batch);
+          memory.freeEarlier();
           if (this.isSliceOver(found)) yield;
           continue;
         }

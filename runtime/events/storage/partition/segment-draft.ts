@@ -24,7 +24,7 @@ export class SegmentDraft {
   readonly #temporary: string;
   readonly #index: SegmentIndex;
   #fd: number | null;
-  #waiting: Buffer[] = [];
+  readonly #waiting = Buffer.allocUnsafeSlow(WRITE_BYTES);
   #waitingBytes = 0;
   #written = 0;
   #maxTimeMs = NO_TIME_MS;
@@ -52,15 +52,18 @@ export class SegmentDraft {
     return this.#endOffset;
   }
 
-  /** Adds a batch that already has its offsets. @throws a system error */
+  /** Copies a batch that already has its offsets. @throws a system error */
   add(batch: Buffer): void {
     const header = readBatchHeader(batch, 0);
     this.#index.note(header, this.bytes);
     this.#endOffset = nextOffsetOf(header);
     this.#maxTimeMs = Math.max(this.#maxTimeMs, latestTimeIn(header));
-    this.#waiting.push(batch);
-    this.#waitingBytes += batch.length;
-    if (this.#waitingBytes >= WRITE_BYTES) this.#flush();
+    for (let at = 0; at < batch.length; ) {
+      const copied = batch.copy(this.#waiting, this.#waitingBytes, at);
+      at += copied;
+      this.#waitingBytes += copied;
+      if (this.#waitingBytes === WRITE_BYTES) this.#flush();
+    }
   }
 
   /** Writes the rest, and makes the file durable. @throws a system error */
@@ -93,10 +96,9 @@ export class SegmentDraft {
   }
 
   #flush(): void {
-    const bytes = Buffer.concat(this.#waiting);
+    const bytes = this.#waiting.subarray(0, this.#waitingBytes);
     writeFully(this.#place.files.files, this.#descriptor(), bytes, this.#written);
     this.#written += bytes.length;
-    this.#waiting = [];
     this.#waitingBytes = 0;
   }
 

@@ -17,7 +17,7 @@ export interface ChunkOptions {
   /** Bytes read at once; more if more are asked for. */
   readonly chunkBytes: number;
   /** Where chunks are. Default: memory that is not used again. */
-  readonly memory?: ReadMemory | undefined;
+  readonly memory?: Pick<ReadMemory, 'take'> | undefined;
 }
 
 const NOTHING = Buffer.alloc(0);

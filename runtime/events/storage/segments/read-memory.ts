@@ -42,3 +42,26 @@ export class ReadMemory {
     this.#blocks = [];
   }
 }
+
+/**
+ * Two blocks that take turns in a long scan. With a fresh buffer for each chunk, tens of MiB would wait for a collection, and the
+ * allocator would keep them afterwards.
+ */
+export class ScanMemory {
+  #current: Buffer | null = null;
+  #previous: Buffer | null = null;
+  #isPreviousFree = false;
+
+  take(bytes: number): Buffer {
+    const spare = this.#isPreviousFree ? this.#previous : null;
+    this.#previous = this.#current;
+    this.#isPreviousFree = false;
+    this.#current = spare !== null && spare.length >= bytes ? spare : Buffer.allocUnsafeSlow(bytes);
+    return this.#current.subarray(0, bytes);
+  }
+
+  /** Call it once nothing but the latest chunk is in use. */
+  freeEarlier(): void {
+    this.#isPreviousFree = true;
+  }
+}

@@ -260,4 +260,17 @@ clean('on a full disk, segments stay small, and only the batches of clients are 
   await log.close();
 });
 
+clean('compaction keeps each record whole in a segment of many chunks, whose memory it reuses', async () => {
+  const log = await openLog({ settings: { ...COMPACT, segmentBytesMax: 3_000_000 } });
+  for (let index = 0; index < 200; index++) {
+    const key = index % 4 === 0 ? `kept${index}` : 'filler';
+    await store(log, batch([word(key, `${index}.`.repeat(index === 40 ? 100_000 : 6000))]));
+  }
+  const before = withoutFiller(log);
+  assert.ok((await cleanAll(log)).compacted > 1_000_000);
+  assert.is(before.length, 50);
+  assert.ok(withoutFiller(log).join() === before.join());
+  await log.close();
+});
+
 clean.run();
