@@ -58,6 +58,8 @@ export interface Plugin {
   readonly startOn?: string;
   /** The `file` of its handler's definition, from which worker threads import the plugin. */
   readonly handlerFile?: string;
+  /** @internal The user's functions in its handler's definition. Two processes compare their text. */
+  readonly functions?: readonly unknown[];
   /** Taps hooks. Called once on each thread that loads the plugin. Don't start any work here: use `hooks.start`. */
   apply<Side extends string = 'caller'>(host: HostFor<Side>): void;
 }
@@ -313,7 +315,7 @@ export function defineHandler<
   const reads = topic === undefined ? {} : { readsTopic: typeof topic === 'string' ? topic : topic.name };
   const place = file === undefined ? {} : { handlerFile: String(file) };
   const plugin = pluginOf(definition, HANDLER_OPTIONS, (hooks) => hooks.handler.for(name).tap(() => recipe));
-  return { ...plugin, ...reads, ...place };
+  return { ...plugin, ...reads, ...place, functions: [definition.create] };
 }
 
 /** Defines a plugin that provides one operator under the plugin's name. */

@@ -156,6 +156,6 @@ export function runPluginOf<Options, Data, Result>(
     failures: true,
     ...(options === undefined ? {} : { options }),
   });
-  const plugin = { ...handler, startOn, runs };
+  const plugin = { ...handler, startOn, runs, functions: [definition.run, definition.onFailure] };
   return warnOfUnknownOptions(plugin, definition, [...COMMON_OPTIONS, ...moreOptions]);
 }

@@ -112,11 +112,13 @@ export class Runs<Data = unknown, Result = unknown> {
     const { key = keyFor(givenId) } = options;
     const id = givenId ?? this.#newId();
     const stored = this.#store(this.#startTopic, { ...eventOf(key, type, data), id, ...attributesOf(options) });
-    if (options.key !== undefined) this.#noteStoring(key, stored);
+    const onSettled = options.key === undefined ? undefined : this.#noteStoring(key);
     try {
       await stored;
     } catch (error) {
       throw withKeyAndId(error, { key, id });
+    } finally {
+      onSettled?.();
     }
     return { key };
   }
@@ -137,12 +139,15 @@ export class Runs<Data = unknown, Result = unknown> {
     }
   }
 
-  #noteStoring(key: string, stored: Promise<void>): void {
-    const forget = (): void => {
-      if (this.#storing.get(key) === storing) this.#storing.delete(key);
-    };
-    const storing = Promise.resolve(stored).then(forget, forget);
+  /** A second listener on the publish would cut its async stack trace. @returns the function to call after the publish */
+  #noteStoring(key: string): () => void {
+    let settle: () => void;
+    const storing = new Promise<void>((resolve) => (settle = resolve));
     this.#storing.set(key, storing);
+    return () => {
+      if (this.#storing.get(key) === storing) this.#storing.delete(key);
+      settle();
+    };
   }
 
   /**

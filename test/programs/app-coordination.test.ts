@@ -132,4 +132,25 @@ for (const call of ['watch(sale)', "leader('/leader')", "members('/group', { as:
     assert.match(build.stderr, 'the app does not run during a build');
   });
 
+t('a second process says that an older one runs its job, but only if their code differs', async () => {
+  const write = (file: string, code: string): void => writeFileSync(join(cwd, file), code);
+  const program = (
+    result: string,
+  ): string => `import { defineJob } from '${import.meta.resolve('threadkeeper/workflow')}';
+    import { text } from './text.mjs';
+    const app = defineApp({ handlers: [defineJob({ name: 'mail', run: () => ${result} })] });
+    await app.start();`;
+  const logOfSecond = async (result: string): Promise<string> => {
+    write('second.mjs', `${PRELUDE}${program(result)} await app.stop();`);
+    return (await runThreadkeeper([], { cwd, env, main: 'second.mjs' })).stderr;
+  };
+  write('text.mjs', "export const text = 'hello';");
+  const first = run(`${program('text')} console.log('runs');`);
+  await eventually(() => first.stdout.includes('runs'));
+  assert.is(await logOfSecond('text'), '');
+  assert.match(await logOfSecond('text + text'), `an older process (pid ${first.pid}) runs mail with different code`);
+  write('text.mjs', "export const text = 'goodbye';");
+  assert.match(await logOfSecond('text'), /runs mail with its code from before \S+text\.mjs changed/);
+});
+
 t.run();

@@ -115,4 +115,69 @@ t("config lint accepts threads for such a definition, before and after the app's
   assert.not.match(await lint(), /threads/);
 });
 
+const SUBSCRIBE = `
+  const say = (what) => () => writeSync(1, (threadId === 0 ? '' : 'a thread ') + what + '\\n');
+  app.leader('/poller').subscribe(say('is a candidate'));
+  app.members('/web', { as: threadId }).subscribe();
+  app.consume('orders', { group: 'books' }, () => app.set('/consumed', (count) => String(Number(count) + 1)).then(say('consumes'))).subscribe();`;
+
+/** The job joins the group itself, and returns the members. */
+const JOIN = `new Promise((resolve) => app.members('/web', { as: 'job' }).subscribe((all) => resolve(all.map(({ data }) => data).sort())))`;
+
+for (const [how, [imports, load]] of Object.entries({
+  'in a cycle': ["import { app } from './app.mjs';", ''],
+  'when it runs': ['', "const { app } = await import('./app.mjs');"],
+}))
+  t(`a job imports its app ${how}, and only the main thread has the module's subscriptions`, async () => {
+    write(
+      'job.mjs',
+      `${imports} export const job = defineJob({ name: 'job', file, threads: 2, async run() { ${load} return ${JOIN}; } });`,
+    );
+    write(
+      'app.mjs',
+      `import { writeSync } from 'node:fs';
+      import { job } from './job.mjs';
+      export const app = defineApp({ handlers: [job], config: { ensemble, topics: { orders: { partitions: 6 } } }, log });
+      export const jobs = runsOf(app, job);
+      await app.start();
+      ${SUBSCRIBE}`,
+    );
+    const said = await run(`import { app, jobs } from './app.mjs';
+      import { setTimeout as pause } from 'node:timers/promises';
+      await new Promise((resolve) => app.members('/web').subscribe((all) => all.length > 0 && resolve()));
+      console.log('members', String(await jobs.result((await jobs.start()).key)));
+      await app.publish('orders', Array.from({ length: 30 }, (_, n) => ({ type: 'order', partitionkey: 'key' + n })));
+      while ((await app.get('/consumed')) !== '30') await pause(10);
+      await app.stop();`);
+    assert.equal([...new Set(said.split('\n'))].sort(), ['consumes', 'is a candidate', 'members 0,job']);
+  });
+
+t('a job in CommonJS requires its app in a cycle', async () => {
+  const files = {
+    'job.cjs': `const service = require('./app.cjs');
+      exports.job = require('threadkeeper/workflow').defineJob({ name: 'job', file: __filename, run: () => service.app.set('/a', 'set') });`,
+    'app.cjs': `exports.job = require('./job.cjs').job;
+      exports.app = require('threadkeeper').defineApp({ handlers: [exports.job], config: { ensemble: { inMemory: true } }, log() {} });`,
+  };
+  for (const [name, code] of Object.entries(files)) writeFileSync(join(project.path, name), code);
+  const said = await run(`import { app, job } from './app.cjs';
+    const jobs = runsOf(app, job);
+    console.log(await jobs.result((await jobs.start()).key));
+    await app.stop();`);
+  assert.is(said, 'set');
+});
+
+t('the start refuses a cycle through the program, and reports an import that fails on every thread', async () => {
+  write('broken.mjs', 'if (threadId > 0) missing();');
+  for (const [imported, refusal] of Object.entries({
+    main: /main\.mjs, which is the program itself/,
+    broken: /missing is not defined/,
+  })) {
+    write('job.mjs', `import './${imported}.mjs'; export const job = defineJob({ name: 'job', file, run() {} });`);
+    const said = await run(`import { job } from './job.mjs';
+      console.log(await defineApp({ handlers: [job], config: { ensemble }, log() {} }).start().catch(String));`);
+    assert.match(said, refusal);
+  }
+});
+
 t.run();

@@ -5,6 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { firstValueFrom } from 'rxjs';
 import { type App, type AppOptions, ConfigError, defineApp, NonRetryableError } from 'threadkeeper';
 import {
   defineGenerator,
@@ -214,6 +215,46 @@ t("the refusal of state names only the methods that the topic's propagator lacks
     (await assert.rejects(() => app.start(), Error)).message,
     /the propagator of topic counter has no scan$/,
   );
+});
+
+function hooked(hook: 'init' | 'start', act: () => Promise<void> | void): Plugin {
+  return { name: hook, apply: ({ hooks }) => hooks[hook].tap(act) };
+}
+
+const mail = defineJob({ name: 'mail', run: () => 'sent' });
+
+t('the hooks init and start can await get and set, and their other calls are refused or follow the start', async () => {
+  const seen: unknown[] = [];
+  let later: Promise<unknown> | undefined;
+  const init = hooked('init', async () => void (await app.set('/mode', 'fast')));
+  const start = hooked('start', async () => {
+    later = runsOf(app, mail).start(null, { key: 'later' });
+    seen.push(...(await Promise.all([app.get('/mode'), app.get('/none')])));
+    for (const call of [
+      () => app.start(),
+      () => app.status(),
+      () => app.lock('/lock', () => {}),
+      () => app.request('mail', { type: 'start' }),
+      () => runsOf(app, mail).start(null, { key: 'refused' }),
+      () => runsOf(app, mail).get('later'),
+    ])
+      assert.match(String(await call().catch(String)), "this call waits for the app's start");
+  });
+  const app: App = define({ handlers: [mail], plugins: [init, start] });
+  await app.start();
+  await later;
+  const mails = runsOf(app, mail);
+  assert.equal([seen, await mails.result('later'), await mails.get('refused')], [['fast', null], 'sent', undefined]);
+});
+
+t('the log names the cause while a start hook waits for a subscription of its app', async () => {
+  const start = hooked('start', async () => {
+    const logged = eventually(() => lines.some((line) => line.startsWith("calls wait for the app's start")));
+    assert.is(await Promise.race([firstValueFrom(app.watch('/mode')), logged]), true);
+  });
+  const app: App = define({ plugins: [start] });
+  await app.start();
+  await firstValueFrom(app.watch('/mode'));
 });
 
 t.run();

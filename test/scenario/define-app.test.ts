@@ -445,4 +445,18 @@ t('a replay into a durable topic says that it starts over, and its advice drops 
   assert.match(lines.join(), /replay emits its whole file at every start/);
 });
 
+t('an unknown option gets a warning that names the right place', () => {
+  const options = { dataDir: 'var', jobs: [], logger: console, handler: [], unset: undefined, signals: false };
+  define(options);
+  assert.equal(
+    lines.map((line) => line.replace('defineApp ignores the unknown option ', '')),
+    [
+      'dataDir: set ensemble.dataDir in the rc file, or pass config: { ensemble: { dataDir } }',
+      'jobs: list your jobs in handlers',
+      'logger: pass your logger as log',
+      'handler: did you mean handlers?',
+    ],
+  );
+});
+
 t.run();

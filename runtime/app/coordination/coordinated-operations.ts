@@ -33,6 +33,28 @@ export abstract class CoordinatedOperations extends Operations {
   /** @internal */
   protected abstract coordinator(): Promise<Coordinator>;
 
+  /**
+   * @internal Lets an app refuse a call that its start is waiting for.
+   * @param _early  makes the call on a runtime that has only its ensemble yet
+   */
+  protected guardCall<Result>(
+    call: () => Promise<Result>,
+    _early?: (runtime: CoordinatedOperations) => Promise<Result>,
+  ): Promise<Result> {
+    return call();
+  }
+
+  /**
+   * @internal Lets an app decide which evaluation of its module takes part in an election or a group.
+   * @param idle  is emitted at once, and again if a reload ends the subscription
+   */
+  protected owning<Item>(_name: string, source: Observable<Item>, idle?: Item): Observable<Item> {
+    return new Observable((subscriber) => {
+      if (idle !== undefined) subscriber.next(idle);
+      if (!subscriber.closed) source.subscribe(subscriber);
+    });
+  }
+
   /** @internal */
   protected get seams(): Required<Seams> {
     const seams = pipelineSeams(this.hostLog ?? createLog('runtime'));
@@ -70,7 +92,7 @@ export abstract class CoordinatedOperations extends Operations {
   get<Value>(znode: ZnodeDefinition<unknown, Value>): Promise<Value>;
   get(path: string): Promise<string | null>;
   async get(znode: string | ZnodeDefinition): Promise<unknown> {
-    return await (await this.coordinator()).znodes.get(znode);
+    return await this.#withZnodes((znodes) => znodes.get(znode));
   }
 
   /**
@@ -90,7 +112,7 @@ export abstract class CoordinatedOperations extends Operations {
   set(path: string, value: string | ((current: string | null) => string | Promise<string>)): Promise<string>;
   async set(znode: string | ZnodeDefinition, value: unknown): Promise<unknown> {
     checkOwnPath(pathOf(znode));
-    return await (await this.coordinator()).znodes.set(znode, value);
+    return await this.#withZnodes((znodes) => znodes.set(znode, value));
   }
 
   /**
@@ -116,7 +138,7 @@ export abstract class CoordinatedOperations extends Operations {
       // The time counts while the app starts.
       const stopTimer = timeoutMs ? this.seams.startTimer(timeoutMs, () => abort(timeout)) : () => {};
       try {
-        const { locks } = await raceAbort(this.coordinator(), waiting);
+        const { locks } = await this.guardCall(() => raceAbort(this.coordinator(), waiting));
         return await locks.run(path, work, { waiting, signal, ifTaken: timeoutMs === 0 ? timeout : undefined });
       } finally {
         stopTimer();
@@ -136,10 +158,9 @@ export abstract class CoordinatedOperations extends Operations {
    */
   leader(path: string): Observable<boolean> {
     checkOwnPath(path);
-    return new Observable((subscriber) => {
-      subscriber.next(false);
-      if (!subscriber.closed) this.#untilStop(`election ${path}`, (one) => one.leader(path)).subscribe(subscriber);
-    });
+    const name = `election ${path}`;
+    const changes = this.#untilStop(name, (one) => one.leader(path));
+    return this.owning(name, changes, false);
   }
 
   /**
@@ -155,14 +176,21 @@ export abstract class CoordinatedOperations extends Operations {
   members<Data = unknown>(path: string, { as }: { readonly as?: Data } = {}): Observable<readonly Member<Data>[]> {
     checkOwnPath(path);
     const data = as === undefined ? null : jsonOf(as, `the member of ${path}`);
+    const name = `group ${path}`;
     // The members of a group agree on their data.
-    return this.#untilStop(`group ${path}`, (one) => one.members(path, data)) as Observable<readonly Member<Data>[]>;
+    const lists = this.#untilStop(name, (one) => one.members(path, data)) as Observable<readonly Member<Data>[]>;
+    return data === null ? lists : this.owning(name, lists);
   }
 
   /** @internal */
   protected watchPath(path: string): Observable<ZnodeState> {
     checkPath(path);
     return this.#deferred((one) => one.znodes.states(path));
+  }
+
+  #withZnodes(act: (znodes: Coordinator['znodes']) => Promise<unknown>): Promise<unknown> {
+    const on = async (runtime: CoordinatedOperations) => await act((await runtime.coordinator()).znodes);
+    return this.guardCall(() => on(this), on);
   }
 
   #deferred<Item>(create: (coordinator: Coordinator) => Observable<Item>): Observable<Item> {

@@ -30,6 +30,7 @@ import { wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { FAKE_TIMERS, hasFakeTimers } from '../../kit/fake-timers.ts';
 import { createLog, type Log, type Logger, logTo } from '../../kit/logger.ts';
+import { phases } from '../../kit/plugin-phases.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { AppConfiguration } from '../config/configuration.ts';
 import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
@@ -40,9 +41,13 @@ import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../ope
 import { OPERATIONS } from '../operations/table.ts';
 import type { AppPageOptions } from '../page/mounted-page.ts';
 import type { RemoteRuntime } from '../remote/remote-runtime.ts';
+import type { Runtime } from '../runtime.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
-import { type AppHost, type AppOptions, type AppStartOptions, apps, type Definition } from './definition.ts';
+import { type AppHost, type AppOptions, type AppStartOptions, apps, type Definition, logOf } from './definition.ts';
+import { StartHookCalls } from './start-hooks.ts';
 import { requestAfterStart } from './start-wait.ts';
+import { AppSubscriptions, endAt } from './subscriptions.ts';
+import { unknownOptionWarnings } from './unknown-options.ts';
 
 const FRAMEWORK_COMMAND =
   /[\\/](?:\.bin|node_modules)[\\/](?:next|vite|astro|nitro|nitropack|nuxt|nuxi|@nuxt)(?:[\\/]|$)/;
@@ -82,13 +87,18 @@ export function defineApp(
       `defineApp: handlers[${wrong}]: expected a file, or what defineHandler or defineWorkflow returns, found ${found}`,
     );
   }
-  return new App({ options, number: ++apps().evaluations, evaluatedMs: wallMs() });
+  const definition = { options, number: ++apps().evaluations, evaluatedMs: wallMs() };
+  // A handler thread would only repeat the main thread's warnings.
+  if (phases.handlerFile === null) for (const text of unknownOptionWarnings(given)) logOf(definition)('warn', text);
+  return new App(definition);
 }
 
 /** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
 export class App extends CoordinatedOperations {
   readonly #definition: Definition;
   readonly #publishes = new PublishQueue((topic, events) => this.#with((runtime) => runtime.store(topic, events)));
+  readonly #subscriptions: AppSubscriptions;
+  #hookCalls: StartHookCalls | null = null;
   #host: Promise<AppHost> | null = null;
   /** What `#host` has resolved with. */
   #foundHost: AppHost | null = null;
@@ -102,9 +112,10 @@ export class App extends CoordinatedOperations {
     super();
     this.hostLog = definition.options.log;
     this.#definition = definition;
+    this.#subscriptions = new AppSubscriptions(definition, () => this.#withHost((host) => host));
     // After a hot reload, timers must not run the old code until the next call.
     if ([...apps().byDataDir.values()].some(({ isRunning }) => isRunning))
-      this.#withHost((host) => host.isRunning && host.runtimeFor(definition)).catch(() => {}); // that call gets the error
+      this.#withHost((host) => host.isRunning && this.#reload(host)).catch(() => {}); // that call gets the error
   }
 
   /**
@@ -113,7 +124,9 @@ export class App extends CoordinatedOperations {
    * @throws the errors of `joinRuntime`. The next call tries again.
    */
   async start(options?: AppStartOptions): Promise<void> {
-    if (!isBuilding()) await this.#withHost((host) => host.start(this.#definition, { standby: options?.standby }));
+    // A handler thread does not wait, so that `start().then(subscribe)` still belongs to its import.
+    if (isBuilding() || phases.handlerFile === 'importing') return;
+    await this.guardCall(() => this.#withHost((host) => host.start(this.#definition, { standby: options?.standby })));
   }
 
   /**
@@ -122,7 +135,9 @@ export class App extends CoordinatedOperations {
    */
   async stop(): Promise<boolean> {
     if (this.#host === null && apps().byDataDir.size === 0) return true;
-    return await this.#publishes.after(() => this.#withHost((host) => host.stop(this.#definition)));
+    return await this.guardCall(() =>
+      this.#publishes.after(() => this.#withHost((host) => host.stop(this.#definition))),
+    );
   }
 
   /** The same as `stop`. */
@@ -154,7 +169,9 @@ export class App extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    return this.#publishes.publish(topic, events);
+    if (phases.starting.size === 0) return this.#publishes.publish(topic, events);
+    // A closure here would cost every publish an allocation.
+    return this.guardCall(this.#publishes.publish.bind(this.#publishes, topic, events));
   }
 
   request<Topic extends TopicRef>(
@@ -162,7 +179,9 @@ export class App extends CoordinatedOperations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
-    return requestAfterStart(options, (started) => this.#with((runtime) => runtime.request(topic, event, started())));
+    return this.guardCall(() =>
+      requestAfterStart(options, (started) => this.#with((runtime) => runtime.request(topic, event, started()))),
+    );
   }
 
   /** Like `Runtime.events`. Subscribing starts the app. */
@@ -177,17 +196,12 @@ export class App extends CoordinatedOperations {
     work: ConsumeWork<Topic, Batch, Result>,
   ): Observable<ConsumeResult<Result>> {
     checkConsume(options, work);
-    return new Observable((subscriber) => {
-      const begin = (runtime: RemoteRuntime) =>
-        subscriber.closed || runtime.consume(topic, options, work).subscribe(subscriber);
-      this.#with(begin).catch((error: unknown) => {
-        const log = this.hostLog ?? createLog('runtime');
-        log('warn', `consumer ${options.group} of topic ${topicName(topic)} does not start: ${messageOf(error)}`);
-        // After a stop, we complete. With an error, the user's `retry` would subscribe again and again, and keep the process alive.
-        if (hasCode(error, 'CLOSED')) subscriber.complete();
-        else subscriber.error(error);
-      });
-    });
+    const name = `consumer ${options.group}`;
+    return this.#subscriptions.own(name, (replaced) =>
+      this.#consuming(`${name} of topic ${topicName(topic)}`, (runtime) =>
+        runtime.consumeUntil(replaced, topic, options, work),
+      ),
+    );
   }
 
   /** Like `Runtime.consumer`. */
@@ -195,12 +209,25 @@ export class App extends CoordinatedOperations {
     topic: Topic,
     options: ConsumerOptions & { readonly ack?: Ack },
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
-    return this.#with((runtime) => runtime.consumer<Topic, Ack>(topic, options));
+    return this.guardCall(() => this.#with((runtime) => runtime.consumer<Topic, Ack>(topic, options)));
   }
 
   /** Like `RemoteRuntime.client`. */
   client(options: ClientOptions = {}): Promise<ObservableClient> {
-    return this.#with((runtime) => runtime.client(options));
+    return this.guardCall(() => this.#with((runtime) => runtime.client(options)));
+  }
+
+  /** @internal */
+  protected override owning<Item>(name: string, source: Observable<Item>, idle?: Item): Observable<Item> {
+    return this.#subscriptions.own(name, (replaced) => endAt(replaced, source, idle), idle);
+  }
+
+  /** @internal */
+  protected override guardCall<Result>(
+    call: () => Promise<Result>,
+    early?: (runtime: Runtime) => Promise<Result>,
+  ): Promise<Result> {
+    return phases.starting.size === 0 ? call() : this.#startHookCalls().make(call, early);
   }
 
   /** @internal */
@@ -224,12 +251,38 @@ export class App extends CoordinatedOperations {
     signal?: AbortSignal,
   ): Promise<ResultOf<Name>> {
     const perform = () => this.#with((runtime) => runtime.perform(name, params, signal));
-    return OPERATIONS[name].followsPublishes === true ? this.#publishes.after(perform) : perform();
+    const { followsPublishes = false } = OPERATIONS[name];
+    if (phases.starting.size === 0) return followsPublishes ? this.#publishes.after(perform) : perform();
+    return this.guardCall(followsPublishes ? () => this.#publishes.after(perform) : perform);
   }
 
   /** @internal */
   protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
     return this.#deferred((runtime) => runtime.observe(name, params));
+  }
+
+  async #reload(host: AppHost): Promise<void> {
+    const definition = this.#definition;
+    await host.runtimeFor(definition);
+    if (apps().subscribed.size === 0) return;
+    const { logLeftBehind } = await import('./hot-reload.ts');
+    await logLeftBehind(host, { definition, module: undefined, calledMs: definition.evaluatedMs });
+  }
+
+  #startHookCalls(): StartHookCalls {
+    this.#hookCalls ??= new StartHookCalls(() => this.#withHost((host) => host), logOf(this.#definition));
+    return this.#hookCalls;
+  }
+
+  #consuming<Item>(subject: string, create: (runtime: RemoteRuntime) => Observable<Item>): Observable<Item> {
+    return new Observable((subscriber) => {
+      this.#with((runtime) => subscriber.closed || create(runtime).subscribe(subscriber)).catch((error: unknown) => {
+        logOf(this.#definition)('warn', `${subject} does not start: ${messageOf(error)}`);
+        // After a stop, we complete. With an error, the user's `retry` would subscribe again and again, and keep the process alive.
+        if (hasCode(error, 'CLOSED')) subscriber.complete();
+        else subscriber.error(error);
+      });
+    });
   }
 
   #deferred<Item>(create: (runtime: RemoteRuntime) => Observable<Item>): Observable<Item> {
@@ -242,6 +295,7 @@ export class App extends CoordinatedOperations {
 
   #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
     this.#checkTimers();
+    if (phases.starting.size > 0) this.#startHookCalls().warnIfHeldUp();
     const isCurrent = this.#waitingCalls === 0 && apps().testFolder === this.#testFolder;
     const runtime = isCurrent ? this.#foundHost?.runningFor?.(this.#definition) : undefined;
     return runtime === undefined ? this.#afterStart(act) : Promise.resolve(runtime).then(act);

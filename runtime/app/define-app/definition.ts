@@ -1,8 +1,10 @@
 /** One evaluation of `defineApp`, and the apps of this thread, which outlive the modules that define them. */
 
 import type { ConfiguredPlugin, Plugin } from '../../../core/hooks/define.ts';
+import { createLog, type Log } from '../../kit/logger.ts';
 import type { JoinOptions } from '../join/succession.ts';
 import type { ConnectRuntimeOptions, RemoteRuntime } from '../remote/remote-runtime.ts';
+import type { Runtime } from '../runtime.ts';
 
 type AppPlugin = Plugin | ConfiguredPlugin;
 
@@ -46,9 +48,29 @@ export interface Definition {
   readonly evaluatedMs: number;
 }
 
+/** The code that has asked for an observable. */
+export interface Evaluation {
+  readonly definition: Definition;
+  /** The module whose top level has asked, if it is known. */
+  readonly module: string | undefined;
+  readonly calledMs: number;
+}
+
+/** An open `leader`, `members` with `as`, or `consume`. */
+export interface Subscribed extends Evaluation {
+  /** Its kind, and its path or group. */
+  readonly name: string;
+  readonly host: () => Promise<AppHost>;
+  readonly replaced: AbortController;
+}
+
 /** What all evaluations for one data directory share. */
 export interface AppHost {
   readonly isRunning: boolean;
+  /** The runtime whose start waits for a plugin's hook. */
+  readonly runtimeInHook?: Runtime | undefined;
+  /** When a source file of the project was last written. Never rejects. */
+  lastEditMs?(): Promise<number>;
   /** Starts if necessary. Resolves once this definition or a later one applies. */
   runtimeFor(definition: Definition): Promise<RemoteRuntime>;
   /** What `runtimeFor` would resolve with, if it has nothing to wait for. */
@@ -62,6 +84,8 @@ export interface AppHost {
 interface Apps {
   evaluations: number;
   byDataDir: Map<string, AppHost>;
+  /** Empty in production. */
+  readonly subscribed: Set<Subscribed>;
   /** Set by `isolateApps`: where these apps keep their data instead. */
   testFolder?: string | undefined;
 }
@@ -71,6 +95,15 @@ const APPS = Symbol.for('threadkeeper.apps');
 /** Global, because a development server may evaluate this library again too. */
 export function apps(): Apps {
   const scope: typeof globalThis & { [APPS]?: Apps } = globalThis;
-  scope[APPS] ??= { evaluations: 0, byDataDir: new Map() };
+  scope[APPS] ??= { evaluations: 0, byDataDir: new Map(), subscribed: new Set() };
   return scope[APPS];
+}
+
+/** There are no hot reloads then, so another evaluation is a second bundle or a second app. */
+export function isProduction(): boolean {
+  return process.env.NODE_ENV === 'production';
+}
+
+export function logOf({ options }: Definition): Log {
+  return options.log ?? createLog('runtime');
 }

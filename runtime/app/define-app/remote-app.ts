@@ -60,6 +60,10 @@ class RemoteApp implements AppHost {
     return this.#client !== null;
   }
 
+  async lastEditMs(): Promise<number> {
+    return await (await import('./source-edits.ts')).lastEditMs(this.#options.cwd ?? process.cwd());
+  }
+
   async runtimeFor({ number }: Definition): Promise<RemoteRuntime> {
     if (this.#client !== null || number > this.#lastStopped) return this.#open();
     if (this.#finishing !== null) return this.#finishing;

@@ -1,14 +1,9 @@
 /** Decides whether another evaluation of `defineApp` replaces the running one, and which pipelines that would leave without a handler. */
 
 import { hasPipelines, type Start } from '../join/succession.ts';
-import type { Definition } from './definition.ts';
+import { type Definition, isProduction } from './definition.ts';
 
 type Evaluation = Start & { readonly definition: Definition };
-
-/** There are no hot reloads then, so another evaluation is a second bundle or a second app. */
-export function isProduction(): boolean {
-  return process.env.NODE_ENV === 'production';
-}
 
 /** @param latest  the newest definition that runs, or is about to */
 export function compareApps(

@@ -20,6 +20,7 @@ import { propertiesOf } from '../../../core/kit/properties.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { createLog, type Log } from '../../kit/logger.ts';
+import { phases } from '../../kit/plugin-phases.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
 import { rcFileIn } from '../config/find.ts';
 import { kindOfFile } from '../config/kind-of-file.ts';
@@ -30,15 +31,16 @@ import { hasPipelines, linkToOwner, type Start, Succession } from '../join/succe
 import { untilLoaded } from '../processes/until-loaded.ts';
 import { RuntimeConnectionError } from '../remote/http-link.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
+import type { Runtime } from '../runtime.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
 import { type AppParts, adjustFor, readHandler, readPlugins } from './app-config.ts';
-import { type AppHost, type AppStartOptions, apps, type Definition } from './definition.ts';
+import { type AppHost, type AppStartOptions, apps, type Definition, isProduction } from './definition.ts';
 import { guestHooks } from './guest-hooks.ts';
 import { isOfApp, listFolderOf, listHandlers } from './handler-list.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
-import { compareApps, isProduction, missingIn, outlineOf } from './second-app.ts';
+import { compareApps, missingIn, outlineOf } from './second-app.ts';
 import { hasWork, Shutdown } from './shutdown.ts';
-import { hasEditsSince } from './source-edits.ts';
+import { lastEditMs } from './source-edits.ts';
 import { onStopSignal } from './stop-signals.ts';
 
 const ONE_APP = 'pass all handlers to one defineApp, or give each app its own ensemble.dataDir';
@@ -58,6 +60,8 @@ interface LoadedApp extends Start, AppParts {
 }
 
 interface Place {
+  /** The rc file's folder, or else the working directory. */
+  readonly directory: string;
   /** As configured. It names the app. */
   readonly dataDir: string;
   /** Where the data is instead, after `isolateApps`. */
@@ -75,11 +79,14 @@ interface Membership {
 
 /** Reads the configuration, and opens nothing. @throws ConfigError for an unreadable file */
 export async function hostOf(definition: Definition): Promise<AppHost> {
-  const { dataDir } = (await inspectConfig(loadOptionsOf(definition.options))).loaded.config.ensemble;
+  const { directory, config } = (await inspectConfig(loadOptionsOf(definition.options))).loaded;
+  const { dataDir } = config.ensemble;
   const { byDataDir, testFolder } = apps();
   const testDir = testFolder === undefined ? null : join(testFolder, String(byDataDir.size));
   const host =
-    byDataDir.get(dataDir) ?? parentsApp(dataDir, definition) ?? new SharedApp(definition, { dataDir, testDir });
+    byDataDir.get(dataDir) ??
+    parentsApp(dataDir, definition) ??
+    new SharedApp(definition, { directory, dataDir, testDir });
   byDataDir.set(dataDir, host);
   return host;
 }
@@ -105,6 +112,8 @@ class SharedApp implements AppHost {
   /** The newest definition whose handlers should run. */
   #latest: Definition;
   #membership: Promise<Membership> | null = null;
+  /** The membership's runtime, already while it joins. */
+  #joined: JoinedRuntime | null = null;
   /** The membership's runtime, by the definitions whose calls have nothing more to wait for. */
   #running = new WeakMap<Definition, RemoteRuntime>();
   /** Aborted once a start has asked for a standby. */
@@ -128,6 +137,15 @@ class SharedApp implements AppHost {
 
   get isRunning(): boolean {
     return this.#membership !== null && this.#stopping === null;
+  }
+
+  get runtimeInHook(): Runtime | undefined {
+    const { testDir, dataDir } = this.#place;
+    return phases.starting.has(testDir ?? dataDir) ? this.#joined?.starting : undefined;
+  }
+
+  lastEditMs(): Promise<number> {
+    return lastEditMs(this.#place.directory, this.#place.dataDir);
   }
 
   async runtimeFor(definition: Definition): Promise<RemoteRuntime> {
@@ -196,6 +214,7 @@ class SharedApp implements AppHost {
   #leave(): void {
     this.#standby = new AbortController();
     this.#membership = null;
+    this.#joined = null;
     this.#running = new WeakMap();
     if (this.#shutdown !== null) return;
     this.#offSignals?.();
@@ -216,6 +235,7 @@ class SharedApp implements AppHost {
       const place = { joinedAt: succession.dataDir, thread: threadId };
       setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
       const joined = new JoinedRuntime(succession);
+      this.#joined = joined;
       joined.consumers.guestHooks = guestHooks(definition.options.plugins, succession.log);
       const membership = { joined, succession, inForce, updates: new WeakMap([[definition, Promise.resolve()]]) };
       if (shutdown !== null) {
@@ -313,7 +333,7 @@ class SharedApp implements AppHost {
     if (!takesOver) return logLost(lost, succession.log);
     this.#latest = definition;
     const isAlike = outlineOf(next) === outlineOf(inForce);
-    const isEdited = !isAlike || (await hasEditsSince(next.loaded, inForce.definition.evaluatedMs));
+    const isEdited = !isAlike || (await this.lastEditMs()) > inForce.definition.evaluatedMs;
     if (isEdited && hasPipelines(inForce) && joined.owned === null)
       succession.log(
         'warn',

@@ -10,6 +10,9 @@ import type { Runtime } from '../runtime.ts';
 export const CHECK_REQUESTS: AdminRequestGroup<Runtime> = {
   'join.claim': answered('change', {}, (_, { host }) => host.claim()),
   'join.pipelines': answered('read', {}, (_, { host }) => host.pipelines.config.pipelines.map(({ name }) => name)),
+  'join.code': answered('read', {}, async (_, { host }) =>
+    (await import('./owners-code.ts')).describeCode(host.pipelines),
+  ),
   'join.ports': answered('read', {}, (_, { host }) => portsOf(host)),
   'join.znode': answered('read', { path: text() }, async ({ path }, { host }) =>
     (await znodeBytes(host, path)).toString(),

@@ -35,6 +35,8 @@ const POLL_MS = 5;
 const HANDOVER_MS = 1000;
 /** The reads that a caller may repeat until some work is done. A handle's `get`, `list` and `counts` use them too. */
 const POLLS: ReadonlySet<OperationName> = new Set(['stateOf', 'peek', 'states', 'countStates', 'status']);
+/** These errors have no code, and the owner may be of an earlier release. */
+const UNKNOWN_TOPIC = /^(there is no|no pipeline has the) topic /;
 
 /** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';
@@ -168,6 +170,18 @@ export class JoinedRuntime extends RemoteRuntime {
   /** @internal */
   protected override get configuredPipelines(): ConfiguredPipelines {
     return this.#succession.start.loaded.config.pipelines;
+  }
+
+  /** @internal */
+  protected override awaitsTopic(topic: string, error: unknown): boolean {
+    const { topics, pipelines } = this.#succession.start.loaded.config;
+    const isOwn = Object.hasOwn(topics, topic) || pipelines.some((one) => one.topic === topic);
+    return isOwn && this.owned === null && UNKNOWN_TOPIC.test(messageOf(error));
+  }
+
+  /** @internal The runtime that this process has opened, until its start is complete. */
+  get starting(): Runtime | undefined {
+    return this.#role.value === 'guest' ? (this.#runtime ?? undefined) : undefined;
   }
 
   /** @internal The runtime, while this process is the owner and is not stepping down. */

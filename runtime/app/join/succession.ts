@@ -40,6 +40,7 @@ import {
 import { BEFORE_THE_LAST, connectTo, JoinFolder, type Rank, type Ticket } from './join-folder.ts';
 import { OwnRoutes } from './own-routes.ts';
 import { acceptGuests } from './owner-socket.ts';
+import type { OwnersCode } from './owners-code.ts';
 import type { ClaimResponse } from './stand-in.ts';
 import {
   checkAgainstOwner,
@@ -281,6 +282,8 @@ export class Succession {
       if (response === 'keeps')
         this.log('warn', `the owner of data directory ${this.dataDir} has no pipelines: none runs until you stop it`);
       if (response === 'has-pipelines') await this.#warnOfIdlePipelines(signal);
+      // A later owner is a newer process.
+      if (response === 'has-pipelines' && !this.#hasJoined) await this.#warnOfOtherCode(signal);
       if (response === 'hands-over') await this.#queue();
       return response === 'hands-over';
     } catch (error) {
@@ -297,6 +300,17 @@ export class Succession {
       'warn',
       `${idle.join(', ')} will not run until this process takes over: ${cause}. Give every worker all handlers`,
     );
+  }
+
+  async #warnOfOtherCode(signal: AbortSignal): Promise<void> {
+    try {
+      const code = await this.link.call<OwnersCode>('join.code', '{}', { signal });
+      const warning = (await import('./owners-code.ts')).otherCodeWarning(this.start.loaded, code);
+      if (warning !== null) this.log('warn', warning);
+    } catch {
+      // An earlier release lacks the request, and no hint is worth a failed start. Only the owner's end matters.
+      signal.throwIfAborted();
+    }
   }
 
   get #isStandIn(): boolean {

@@ -2,6 +2,7 @@
 
 import type { Observable } from 'rxjs';
 import type { Fields, ValuesOf } from '../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import type { AbsentRuns } from '../catalog/absent-runs.ts';
 import type { ZnodeHost } from '../coordination/znode-host.ts';
@@ -120,8 +121,9 @@ function thenBackedUp<Input, Result>({ run, hasStored }: ChangeRules<Input, Resu
 
 function byAnyName<Input, Result>(run: Run<Input, Result>): Run<Input, Result> {
   return (params, host, signal, onStored) => {
-    // `status` also responds before the pipelines have started, which a full disk can delay.
-    const isEmpty = Object.keys(params ?? {}).length === 0;
-    return run(isEmpty ? params : withCurrentNames(params, host.pipelines.config.pipelines), host, signal, onStored);
+    // `status` and znodes also work before the pipelines have started, which a full disk or a plugin's hook can delay.
+    const { pipeline, pipelines } = propertiesOf(params);
+    const hasNames = pipeline !== undefined || pipelines !== undefined;
+    return run(hasNames ? withCurrentNames(params, host.pipelines.config.pipelines) : params, host, signal, onStored);
   };
 }

@@ -116,6 +116,8 @@ export interface StreamSubscription<Piece> {
   readonly onPiece: (piece: Piece) => void;
   /** An attempt has failed, or the stream has ended. */
   readonly onBreak: () => void;
+  /** Whether a refusal ends with a takeover. The stream then waits for that. */
+  readonly isEarly?: ((error: unknown) => boolean) | undefined;
   /** Names the stream in the log. */
   readonly subject: string;
   readonly signal: AbortSignal;
@@ -259,11 +261,15 @@ export class HttpLink {
           await this.#read(name, JSON.stringify(following.params()), { signal, onPiece });
         } catch (error) {
           if (signal.aborted) return;
-          if (!hasBegun && !(error instanceof RuntimeConnectionError && error.code !== 'REFUSED')) throw error;
-          const cause = messageOf(error);
+          const isAway = error instanceof RuntimeConnectionError && error.code !== 'REFUSED';
+          const isEarly = following.isEarly?.(error) === true;
+          if (!hasBegun && !isAway && !isEarly) throw error;
+          const cause = isEarly
+            ? 'the older process that owns the data lacks this topic; waiting for the takeover'
+            : `${messageOf(error)}; reconnecting`;
           // A guest logs the change of owner once, not for each stream.
-          const isHandover = this.isJoined && error instanceof RuntimeConnectionError && error.code !== 'REFUSED';
-          if (cause !== warned && !isHandover) this.#options.warn(`${following.subject}: ${cause}; reconnecting`);
+          const isHandover = this.isJoined && isAway;
+          if (cause !== warned && !isHandover) this.#options.warn(`${following.subject}: ${cause}`);
           warned = cause;
         }
         following.onBreak();

@@ -70,7 +70,7 @@ export class RemoteMember implements DeliverySource {
   #longestGapMs = 0;
   #isClosed = false;
 
-  constructor(link: HttpLink, topic: string, options: ConsumerOptions) {
+  constructor(link: HttpLink, topic: string, options: ConsumerOptions, isEarly?: (error: unknown) => boolean) {
     const { group, from, prefetchBytes, ack, unackedMax = ack === 'manual' ? undefined : AHEAD_MAX } = options;
     this.#link = link;
     this.#names = { topic, group };
@@ -82,6 +82,7 @@ export class RemoteMember implements DeliverySource {
       subject: `consumer ${group} of topic ${topic}`,
       params: () => ({ topic, group, from, prefetchBytes, unackedMax }),
       signal: this.#stream.signal,
+      isEarly,
       onPiece: (piece) => {
         this.#take(piece);
         onJoined();

@@ -219,6 +219,7 @@ export class RemoteRuntime extends CoordinatedOperations {
       let hasMissed = false;
       return this.#follow<EventsPiece>('runtime.events', subscriber, {
         subject: `events of topic ${name}`,
+        isEarly: (error) => this.awaitsTopic(name, error),
         params: () => ({ topic: name, ...place }),
         onBreak: () => {
           hasMissed = place === null;
@@ -239,8 +240,23 @@ export class RemoteRuntime extends CoordinatedOperations {
     options: ConsumeOptions<Batch>,
     work: ConsumeWork<Topic, Batch, Result>,
   ): Observable<ConsumeResult<Result>> {
+    return this.consumeUntil(undefined, topic, options, work);
+  }
+
+  /** @internal */
+  consumeUntil<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined>(
+    until: AbortSignal | undefined,
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
     const join = (name: string, given: ConsumerOptions) => this.#joinGroup(name, given);
-    return consume({ consumers: this.consumers, clock: systemClock, join, warn: this.#warn }, topic, options, work);
+    return consume(
+      { consumers: this.consumers, clock: systemClock, join, warn: this.#warn, until },
+      topic,
+      options,
+      work,
+    );
   }
 
   /** Like `Runtime.consumer`. After a reconnect, it rejoins the group and receives the uncommitted events again. */
@@ -255,7 +271,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   }
 
   async #joinGroup(topic: string, options: ConsumerOptions): Promise<RemoteMember> {
-    const source = new RemoteMember(this.#link, topic, options);
+    const source = new RemoteMember(this.#link, topic, options, (error) => this.awaitsTopic(topic, error));
     this.#members.add(source);
     void source.ended.then(() => this.#members.delete(source));
     await source.joined;
@@ -274,6 +290,11 @@ export class RemoteRuntime extends CoordinatedOperations {
   /** @internal */
   coordinator(): Promise<Coordinator> {
     return this.coordination.load();
+  }
+
+  /** @internal Whether the error says only that the owner lacks a topic of this process's configuration. */
+  protected awaitsTopic(_topic: string, _error: unknown): boolean {
+    return false;
   }
 
   /** @internal A client of a worker has none. */

@@ -111,6 +111,11 @@ export class Pipelines {
     this.#options = options;
   }
 
+  /** @internal Where the relative paths of the configuration begin. */
+  get directory(): string {
+    return this.#running.services.directory;
+  }
+
   /** The running configuration of the pipelines. */
   get config(): RunningConfig {
     return this.#running.config as RunningConfig;

@@ -45,6 +45,8 @@ export interface ConsumeHost {
   readonly clock: Clock;
   readonly join: (topic: string, options: ConsumerOptions) => Promise<DeliverySource>;
   readonly warn: (text: string, stack?: string) => void;
+  /** Ends its subscriptions as a stop does: they complete after their running work. */
+  readonly until?: AbortSignal | undefined;
 }
 
 interface Plan {
@@ -66,11 +68,13 @@ export function consume<Topic extends TopicRef, Batch extends ConsumeBatch | und
   const name = `consumer ${options.group} of topic ${topicName(topic)}`;
   const warn = (text: string, stack?: string): void => host.warn(`${name} ${text}`, stack);
   return new Observable((subscriber) => {
+    if (host.until?.aborted) return subscriber.complete();
     if (host.consumers.isEnding) {
       warn('does not start, because the runtime is stopping');
       return subscriber.complete();
     }
     const membership = new Membership(name, { ...host, warn }, plan, subscriber);
+    host.until?.addEventListener('abort', () => void membership.finish());
     return () => membership.leave();
   });
 }

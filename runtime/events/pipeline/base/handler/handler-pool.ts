@@ -14,6 +14,7 @@
 
 import { createRequire } from 'node:module';
 import { availableParallelism } from 'node:os';
+import { fileURLToPath } from 'node:url';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Piscina } from 'piscina';
 import { packRecords, unpackRecords } from '../../../../../core/events/envelope/carried-record.ts';
@@ -25,6 +26,7 @@ import { keepOutputFlowing } from '../../../../kit/logger.ts';
 import { periodicChecks } from '../../../../kit/periodic-checks.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import { writerOf } from '../../../shared/pipeline-log.ts';
+import { faultIn } from '../plugins/handler-file.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
@@ -57,6 +59,8 @@ interface PoolParts {
   readonly origin: HandlerOrigin;
   readonly log: PluginLog;
   readonly znodes: ServedZnodes;
+  /** The modules at which threads have entered an import cycle (handler-file.ts). A new thread takes the last one. */
+  readonly importers: string[];
   /** Threads that failed for lack of file descriptors. */
   shortages: number;
   isClosed: boolean;
@@ -122,8 +126,9 @@ type HandlerServices = Pick<PoolParts, 'log' | 'znodes'>;
 
 /** Runs a handler on a pool of its own, which lasts until the host closes. */
 export function poolHost(config: PoolSettings, origin: HandlerOrigin, services: HandlerServices): HandlerHost {
+  const importers: string[] = [];
   const open = (): PoolParts => {
-    const opened: PoolParts = { pool: takePool(config), origin, ...services, shortages: 0, isClosed: false };
+    const opened: PoolParts = { pool: takePool(config), origin, importers, ...services, shortages: 0, isClosed: false };
     opened.pool.on('error', (error: unknown) => {
       if (!opened.isClosed) services.log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
     });
@@ -194,6 +199,8 @@ class PoolThread implements HandlerThread {
   readonly #port: MessagePort;
   readonly #task = new AbortController();
   readonly #loadTimer: NodeJS.Timeout;
+  /** The modules that this thread and those before it have begun with. */
+  readonly #tried: readonly string[];
   #pulseWatch: PulseWatch | null = null;
   #isLoaded = false;
   #why: ThreadEnd | null = null;
@@ -219,8 +226,11 @@ class PoolThread implements HandlerThread {
       used += Math.min(1, (LOADS_PER_CORE * availableParallelism()) / loading.size);
       if (used >= 1) this.end(late);
     }, LOAD_TIMEOUT_MS);
+    const { source } = parts.origin;
+    this.#tried = [source.url, ...parts.importers];
+    const origin = { ...parts.origin, source: { ...source, importer: parts.importers.at(-1) } };
     parts.pool
-      .run({ origin: parts.origin, port, memory: table.memory }, { transferList: [port], signal: this.#task.signal })
+      .run({ origin, port, memory: table.memory }, { transferList: [port], signal: this.#task.signal })
       .catch((error: unknown) => this.#onEnd(error));
   }
 
@@ -270,7 +280,7 @@ class PoolThread implements HandlerThread {
         this.#watchPulse();
         return this.#events.onLoaded(message.unit);
       case 'not loaded':
-        return this.end({ message: withAddonHint(message.error), blames: 'all' });
+        return this.#onNotLoaded(withAddonHint(message.error), message.importer);
       case 'closed':
         return this.#onClosed?.(message.failure);
       case 'evicted':
@@ -287,6 +297,19 @@ class PoolThread implements HandlerThread {
           blames: 'nobody',
         });
     }
+  }
+
+  #onNotLoaded(message: string, importer: string | undefined): void {
+    if (importer === undefined || this.#tried.includes(importer)) return this.end({ message, blames: 'all' });
+    const path = fileURLToPath(importer);
+    const fault = faultIn(path);
+    if (fault !== null) {
+      const fix = 'call defineApp in a module of its own, and import that';
+      return this.end({ message: `${message}. Its file imports ${path}, which ${fault}: ${fix}`, blames: 'all' });
+    }
+    const { importers } = this.#parts;
+    if (!importers.includes(importer)) importers.push(importer);
+    this.end({ message, blames: 'nobody', isImportRetry: true });
   }
 
   #watchPulse(): void {

@@ -18,6 +18,7 @@ import { LineLog, type WrittenLine } from '../../../../../core/hooks/context-log
 import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
 import { plainFields } from '../../../../../core/kit/log-fields.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { watchGarbage } from '../../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../../kit/large-garbage.ts';
 import { periodicChecks } from '../../../../kit/periodic-checks.ts';
@@ -28,6 +29,7 @@ import { loadCallContexts } from '../../../shared/call-contexts.ts';
 import { CauseLog, logPluginErrors } from '../../../shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
+import { importerIn } from '../plugins/handler-file.ts';
 import type { PluginSource } from '../plugins/plugin-code.ts';
 import { PluginLoader } from '../plugins/plugin-loader.ts';
 import { type LoadedHandler, unitOf } from './call-handler.ts';
@@ -63,7 +65,7 @@ export interface HandlerTask {
 
 export type ThreadMessage =
   | { readonly type: 'loaded'; readonly unit: 'event' | 'batch' }
-  | { readonly type: 'not loaded'; readonly error: string }
+  | { readonly type: 'not loaded'; readonly error: string; readonly importer: string | undefined }
   | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
   | { readonly type: 'lines'; readonly lines: readonly WrittenLine[] }
   /** The port through which it reads and watches znodes. */
@@ -107,7 +109,8 @@ export default async function run({ origin, port, memory }: HandlerTask): Promis
     const message = messageOf(error);
     // Node.js never retries a module that it could not read. A new thread can.
     if (isOutOfDescriptors(message)) process.exit(EXIT_OUT_OF_DESCRIPTORS);
-    outbox.send({ type: 'not loaded', error: message });
+    const importer = origin.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
+    outbox.send({ type: 'not loaded', error: message, importer });
   }
   return await new Promise(() => {});
 }

@@ -16,6 +16,8 @@ export interface ThreadEnd {
   readonly blames: 'running' | 'all' | 'nobody';
   /** We have ended it because a call blocked it, so work that had not begun cannot be the cause. */
   readonly isBlocked?: true;
+  /** It could not import the handler, and the next thread tries another order of imports. */
+  readonly isImportRetry?: true;
 }
 
 interface OpenRun extends Run {

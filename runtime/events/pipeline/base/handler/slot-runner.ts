@@ -247,9 +247,17 @@ export class SlotRunner implements HandlerRunner {
     const unit = idleMs === null ? null : ((await host.tryLoad?.()) ?? null);
     if (unit !== null) this.unit = unit;
     if (unit !== null || this.#isClosed) return;
-    const ends = await Promise.all(this.#workers.map((worker) => this.#start(worker)));
+    const ends = await Promise.all(this.#workers.map((worker) => this.#loadOn(worker)));
     for (const end of ends) if (end !== null) throw new Error(end.message);
     this.#restartIdleTimer();
+  }
+
+  async #loadOn(worker: Worker): Promise<ThreadEnd | null> {
+    const end = await this.#start(worker);
+    const triesAgain = end?.isImportRetry === true && !this.#isClosed;
+    if (!triesAgain) return end;
+    // Waiting work may have started the next thread already.
+    return worker.thread === null ? await this.#loadOn(worker) : null;
   }
 
   async #endThreads(): Promise<void> {
@@ -387,7 +395,7 @@ export class SlotRunner implements HandlerRunner {
     const other = why === worker.overMemoryLimit ? 'events' : sent.causeOf(why);
     const mayBeTask = this.tasks?.onThreadEnd(worker.thread, why.message, other) === true;
     this.#forgetThread(worker);
-    this.#totals.restarts += 1;
+    if (!why.isImportRetry) this.#totals.restarts += 1;
     this.#tell(sent.end({ ...why, mayBeTask }, this.unit));
   }
 

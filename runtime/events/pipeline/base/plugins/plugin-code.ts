@@ -25,6 +25,8 @@ export interface PluginSource {
   readonly code?: PluginCode;
   /** For the `file` of a definition: the name of the plugin among the module's exports. Default: the default export. */
   readonly pluginName?: string;
+  /** The URL of a module that imports this file in a cycle, and has to be imported first. */
+  readonly importer?: string | undefined;
 }
 
 export interface PluginCode {
@@ -113,6 +115,11 @@ export function codeFiles(): ReadonlyMap<string, string> {
 /** The digest of the file's current content; a missing file counts as empty. */
 export function digestOfFile(path: string): string {
   return digestOf(contentOf(pathToFileURL(path).href));
+}
+
+/** The current digests of a file and of the files that it imports. */
+export function digestsFrom(url: string): readonly (readonly [path: string, digest: string])[] {
+  return Array.from(readFiles(realUrl(url)), ([file, { digest }]) => [fileURLToPath(file), digest]);
 }
 
 function readFiles(entry: string): ReadonlyMap<string, SourceFile> {

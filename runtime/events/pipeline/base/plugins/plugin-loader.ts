@@ -20,6 +20,7 @@ import type { Clock, PluginLog } from '../../../../../core/hooks/steps.ts';
 import { ConfigError, PluginError } from '../../../../../core/kit/errors.ts';
 import { readVersion } from '../../../../ensemble/admin/server-version.ts';
 import { importDefault } from '../../../../kit/default-export.ts';
+import { awaitPluginHook, importingHandler } from '../../../../kit/plugin-phases.ts';
 import { logPluginErrors } from '../../../shared/pipeline-log.ts';
 import type { Seams } from '../../../shared/seams.ts';
 import { builtInUrl } from './built-in.ts';
@@ -277,12 +278,14 @@ async function importPlugin(specifier: string, source: PluginSource, { place, th
 
 /** A handler thread lives as long as its handler, so it imports by the plain URL, with the code that its pipeline started with. */
 async function importModule(
-  { url, code, pluginName }: PluginSource,
+  { url, code, pluginName, importer }: PluginSource,
   thread: LoaderOptions['thread'],
 ): Promise<unknown> {
-  if (code !== undefined && thread === 'main') return await importCode(code);
+  if (thread === 'main') return await (code === undefined ? importDefault(url) : importCode(code));
   if (code !== undefined) holdCode(code);
-  return await (pluginName === undefined ? importDefault(url) : importByName(url, pluginName));
+  return await importingHandler(() =>
+    pluginName === undefined ? importDefault(url) : importByName(url, pluginName, importer),
+  );
 }
 
 function isConfigured(plugin: Plugin | ConfiguredPlugin): plugin is ConfiguredPlugin {
@@ -367,7 +370,7 @@ export function pluginDeadline(clock: Clock): Deadline {
       throw new Error(`it did not finish within ${ms} ms`);
     });
     try {
-      return await Promise.race([work, late]);
+      return await Promise.race([awaitPluginHook(work), late]);
     } finally {
       // The wait ends with the race; its rejection means nothing then.
       late.catch(() => {});

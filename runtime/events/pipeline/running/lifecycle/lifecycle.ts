@@ -7,6 +7,7 @@
  * Close: end everything in the order of the flow, hooks `stop`. Nothing here can stop a replica.
  */
 
+import { inStartHooks } from '../../../../kit/plugin-phases.ts';
 import { sharedSignal } from '../../../../kit/shared-abort.ts';
 import type { CheckedConfig, CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { GeneratorLease } from '../../base/config/sharing.ts';
@@ -41,7 +42,7 @@ export class Lifecycle {
     const { hooks, directory } = services;
     const info = { pipelines: checked.pipelines.map((one) => one.config.name) };
     const schemas = await schemasOf({ schemas: config.schemas, directory, origin, services });
-    await hooks.run('init', info);
+    await inStartHooks(config.ensemble.dataDir, () => hooks.run('init', info));
     this.#running.checked = checked;
     const pools = checked.pipelines.flatMap(({ handler }) => handler?.pool ?? []);
     const endUnusedPools = pools.some(({ threads }) => threads > 0) ? startPoolsEarly(pools) : null;
@@ -59,7 +60,7 @@ export class Lifecycle {
     }
     // If a handler could not be loaded, events would use up their attempts.
     await Promise.all(this.#running.all().map((pipeline) => pipeline.stages.sink?.ready()));
-    await hooks.run('start', info);
+    await inStartHooks(config.ensemble.dataDir, () => hooks.run('start', info));
     const withTimers = this.#running.all().filter(({ name }) => services.keyStates.has(name));
     await Promise.all([admission.record(), ...withTimers.map(({ intake }) => intake?.markStart())]);
   }

@@ -1,0 +1,43 @@
+/**
+ * Calls of an app while its start is in a plugin's hook. Calls wait for the start, so one that the hook awaits would never end. It is
+ * served by the runtime that is starting, or refused. All other calls wait as usual.
+ */
+
+import type { Log } from '../../kit/logger.ts';
+import { isAwaitedByHook } from '../../kit/plugin-phases.ts';
+import type { Runtime } from '../runtime.ts';
+import type { AppHost } from './definition.ts';
+
+const WARN_AFTER_MS = 2000;
+const FIX = "Only get and set work in those hooks. Don't await other calls there, or make them after app.start()";
+
+export class StartHookCalls {
+  readonly #host: () => Promise<AppHost>;
+  readonly #log: Log;
+  #isWatching = false;
+
+  constructor(host: () => Promise<AppHost>, log: Log) {
+    this.#host = host;
+    this.#log = log;
+  }
+
+  /** @param early  for a call that needs only the ensemble */
+  async make<Result>(call: () => Promise<Result>, early?: (runtime: Runtime) => Promise<Result>): Promise<Result> {
+    const runtime = (await isAwaitedByHook()) ? (await this.#host()).runtimeInHook : undefined;
+    if (runtime === undefined) return await call();
+    if (early !== undefined) return await early(runtime);
+    throw new Error(`this call waits for the app's start, which waits for the hooks init and start. ${FIX}`);
+  }
+
+  /** A hook may wait for a call in a way that we cannot see, as with `firstValueFrom`. Or it is just slow. */
+  warnIfHeldUp(): void {
+    if (this.#isWatching) return;
+    this.#isWatching = true;
+    const check = async (): Promise<void> => {
+      const host = await this.#host().catch(() => null); // the call has the error
+      if (host?.runtimeInHook === undefined) this.#isWatching = false;
+      else this.#log('warn', `calls wait for the app's start, which waits for a plugin's hook init or start. ${FIX}`);
+    };
+    setTimeout(check, WARN_AFTER_MS).unref();
+  }
+}
