@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs';
 import { filesOnPage, tryFramework } from '../platforms/frameworks.ts';
+import { tryService } from '../platforms/service-hosts.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('install/next', { timeoutMs: 1_400_000 });
@@ -21,6 +22,10 @@ t('the manual shows its glue, which has at most 10 lines besides imports', () =>
 
 t('through an edit, two builds and a stop in the middle of a step, the new code runs and nothing is lost', async () => {
   await tryFramework('Next.js');
+});
+
+t('through two hot reloads of examples/service, one version leads, and only the newest works', async () => {
+  await tryService('Next.js');
 });
 
 t.run();

@@ -1,12 +1,12 @@
 // timeout: 900s
 /** examples/service as its README says: installed, compiled, and run in three ways. The fourth is in test/interop/service.test.ts. */
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stripsTypes } from '../../runtime/kit/typescript-modules.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { COMPILED, checkService, makeService } from '../support/notary-service.ts';
+import { COMPILED, checkService, checkVersion, leadsIn, makeService, withVersion } from '../support/notary-service.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('install/service', { timeoutMs: 300_000 });
@@ -48,6 +48,35 @@ t('it runs as a remote web process and a worker, which outlives the web process'
   await eventually(async () => (await web.send('GET', '/members')).body.length === 2);
   await first.stop();
   await checkService([web, await start(COMPILED, env)]);
+});
+
+t('a version that adds a topic waits beside the old one, and then has the lead and all work', async () => {
+  const release = (version: string, more = ''): readonly string[] => {
+    for (const name of ['main.ts', 'partner.ts']) cpSync(join(project, name), join(project, version, name));
+    const code = withVersion(readFileSync(join(project, 'service.ts'), 'utf8'), version);
+    writeFileSync(join(project, version, 'service.ts'), code + more);
+    return ['--import', 'tsx', `${version}/main.ts`];
+  };
+  const audits = `app.consume('audits', { group: 'auditors' }, () => console.log('audited')).subscribe();
+    routes.post('/audits', async (c) => c.json(await app.publish('audits', { type: 'audit' }) ?? 'stored'));`;
+  const rc = JSON.parse(readFileSync(join(project, '.threadkeeperrc.json'), 'utf8'));
+  // No session expires during the test, so a lead that a thread has left behind would never pass.
+  const ensemble = { minSessionTimeoutMs: 600_000, maxSessionTimeoutMs: 600_000 };
+  writeFileSync(join(project, 'v1.json'), JSON.stringify({ ...rc, ensemble }));
+  writeFileSync(join(project, 'v2.json'), JSON.stringify({ ...rc, ensemble, topics: { ...rc.topics, audits: {} } }));
+
+  const old = await start(release('v1'), { NODE_ENV: 'production', THREADKEEPER_CONFIG: 'v1.json' });
+  await checkVersion(old, 'v1');
+  const next = await start(release('v2', audits), { NODE_ENV: 'production', THREADKEEPER_CONFIG: 'v2.json' });
+  await eventually(() => /topic audits: .*waiting for the takeover/.test(next.output));
+  assert.match(next.output, `an older process (pid ${old.child.pid}) runs hash with different code`);
+  assert.equal([leadsIn(old), leadsIn(next)], [['v1 leads: true'], []]);
+  await old.stop();
+  await checkVersion(next, 'v2');
+  assert.equal(leadsIn(old), ['v1 leads: true', 'v1 leads: false']);
+  await next.send('POST', '/audits');
+  await eventually(() => next.output.includes('audited\n'));
+  await next.stop();
 });
 
 t.run();

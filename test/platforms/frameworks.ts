@@ -275,7 +275,7 @@ function replaceExample(project: string, lib: string, files: readonly (readonly 
   writeFiles(project, [['package.json', '{ "private": true, "type": "module" }'], ...kept, ...files]);
 }
 
-function writeFiles(project: string, files: readonly (readonly [string, string])[]): void {
+export function writeFiles(project: string, files: readonly (readonly [string, string])[]): void {
   for (const [name, text] of files) {
     mkdirSync(dirname(join(project, name)), { recursive: true });
     writeFileSync(join(project, name), text);

@@ -1,10 +1,10 @@
 /** examples/service as a new user has it, and the checks that it has to pass however it is deployed. */
 
+import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { pbkdf2Sync } from 'node:crypto';
 import { eventually } from './eventually.ts';
 import { end, makeShop } from './installed-shop.ts';
-import { assert } from './suite.ts';
 
 export const COMPILED = ['dist/main.js'];
 
@@ -44,7 +44,7 @@ export class Notary {
   }
 
   async change(settings: object): Promise<void> {
-    assert.is((await this.send('PATCH', '/settings', JSON.stringify(settings))).status, 200, this.output);
+    assert.equal((await this.send('PATCH', '/settings', JSON.stringify(settings))).status, 200, this.output);
   }
 
   /** The job's result, or the message of its failure. */
@@ -55,7 +55,7 @@ export class Notary {
   }
 
   async stop(): Promise<void> {
-    assert.is(await end(this.child, 'SIGTERM'), 0, this.output);
+    assert.equal(await end(this.child, 'SIGTERM'), 0, this.output);
   }
 }
 
@@ -90,13 +90,14 @@ export async function checkService(all: readonly [Notary, ...Notary[]]): Promise
 }
 
 async function checkMembers(all: readonly Notary[]): Promise<void> {
-  const urls = String(all.map(({ url }) => url).sort());
-  for (const one of all) await eventually(async () => String((await one.send('GET', '/members')).body.sort()) === urls);
+  const pidsOf = (processes: readonly { pid?: number | undefined }[]) => String(processes.map(({ pid }) => pid).sort());
+  const pids = pidsOf(all.map(({ child }) => child));
+  for (const one of all) await eventually(async () => pidsOf((await one.send('GET', '/members')).body) === pids);
 }
 
 /** A change reaches each reader a moment after its commit, so an upload is repeated until it has. */
 async function checkSettings(first: Notary, last: Notary): Promise<void> {
-  assert.is((await last.sealOf('samples/2')).rounds, 100_000);
+  assert.equal((await last.sealOf('samples/2')).rounds, 100_000);
   for (const [changes, status] of [
     [{ isOpen: false }, 503],
     [{ isOpen: true, quota: 0 }, 429],
@@ -106,9 +107,9 @@ async function checkSettings(first: Notary, last: Notary): Promise<void> {
     let tries = 0;
     await eventually(async () => (await last.upload(`ada/${status}-${++tries}`)) === status, { everyMs: 100 });
   }
-  assert.is(await last.upload('ada/will'), 202);
+  assert.equal(await last.upload('ada/will'), 202);
   const { seal, rounds } = await first.sealOf('ada/will');
-  assert.equal([seal, rounds], [pbkdf2Sync('tea', 'ada/will', 7, 32, 'sha256').toString('hex'), 7]);
+  assert.deepEqual([seal, rounds], [pbkdf2Sync('tea', 'ada/will', 7, 32, 'sha256').toString('hex'), 7]);
 }
 
 async function checkJobs(all: readonly Notary[], last: Notary): Promise<void> {
@@ -116,7 +117,7 @@ async function checkJobs(all: readonly Notary[], last: Notary): Promise<void> {
   // A thread that is still loading gets no job.
   for (let round = 0; threads.size < 2; round += 1) {
     const ids = Array.from({ length: 4 }, (_, n) => `user-${round}/${n}`);
-    assert.equal(await Promise.all(ids.map((id) => last.upload(id))), [202, 202, 202, 202]);
+    assert.deepEqual(await Promise.all(ids.map((id) => last.upload(id))), [202, 202, 202, 202]);
     for (const id of ids) threads.add((await last.sealOf(id)).threadId);
     assert.ok([...threads].every((id) => id > 0) && round < 200, `the jobs ran on the threads ${[...threads]}`);
   }
@@ -124,7 +125,7 @@ async function checkJobs(all: readonly Notary[], last: Notary): Promise<void> {
   assert.match(await last.sealOf('ada/empty'), /the document is empty/);
   const pages = () => all.flatMap(({ output }) => output.match(/^paged: .*/gm) ?? []);
   await eventually(() => pages().length > 0);
-  assert.equal(pages(), ['paged: hash ada/empty: the document is empty']);
+  assert.deepEqual(pages(), ['paged: hash ada/empty: the document is empty']);
 }
 
 async function checkLock(all: readonly Notary[]): Promise<void> {
@@ -139,9 +140,49 @@ async function checkLock(all: readonly Notary[]): Promise<void> {
 /** The first process was alone when it entered the election. The others outlive it, and take over. */
 async function checkLeaderAndStop([first, ...others]: readonly [Notary, ...Notary[]]): Promise<void> {
   await eventually(() => first.polls > 0);
-  for (const other of others) assert.is(other.polls, 0);
+  for (const other of others) assert.equal(other.polls, 0);
   await first.stop();
   if (others.length > 0) await eventually(() => others.some(({ polls }) => polls > 0));
   await checkMembers(others);
   for (const other of others) await other.stop();
+}
+
+/** The text of service.ts, with a job, a consumer, a leader and a member that name their version. */
+export function withVersion(code: string, version: string): string {
+  const edits = {
+    'rounds, threadId }': `rounds, threadId, version: '${version}' }`,
+    '`queued: ': `\`${version} queued: `,
+    'pid: process.pid': `pid: process.pid, version: '${version}'`,
+    'switchMap }': 'switchMap, skip, tap }',
+    '.pipe(switchMap(': `.pipe(skip(1), tap((leads) => console.log('${version} leads: ' + leads)), switchMap(`,
+  };
+  let edited = code;
+  for (const [old, text] of Object.entries(edits)) {
+    assert.ok(edited.includes(old), old);
+    edited = edited.replace(old, text);
+  }
+  return edited;
+}
+
+/** Each change of the lead, such as `v1 leads: true`. */
+export function leadsIn({ output }: Notary): readonly string[] {
+  return output.match(/v\d leads: \w+/g) ?? [];
+}
+
+/** Only this version is a member, leads, consumes and runs jobs, and it runs them on threads. */
+export async function checkVersion(notary: Notary, version: string): Promise<void> {
+  const isCurrent = async (): Promise<boolean> => {
+    const members: readonly { version: string }[] = (await notary.send('GET', '/members')).body;
+    return members.length > 0 && members.every((one) => one.version === version);
+  };
+  await eventually(isCurrent, { everyMs: 250 });
+  await eventually(() => leadsIn(notary).at(-1) === `${version} leads: true`);
+  // Enough keys to reach every partition.
+  for (const id of Array.from({ length: 12 }, (_, n) => `${version}/${n}`)) {
+    assert.equal(await notary.upload(id), 202);
+    const sealed = await notary.sealOf(id);
+    assert.deepEqual([sealed.version, sealed.threadId > 0], [version, true], JSON.stringify(sealed));
+    const consumers = await eventually(() => notary.output.match(new RegExp(`v\\d(?= queued: ${id}\\n)`, 'g')));
+    assert.deepEqual(consumers, [version]);
+  }
 }
