@@ -142,10 +142,10 @@ t('code that fails to load replaces no subscription, and in production no code d
   }
 });
 
-t("a guest's subscriptions to its new topic wait for the takeover, and a typo fails at once", async () => {
+t("a guest's subscriptions to its new topic wait for the takeover, and mistakes fail at once", async () => {
   const pipelines = [{ name: 'mail', topic: 'mail', handler: mail }];
   const ensemble = { replicas: 1, clientPort: null };
-  const owner = await joinRuntime({ cwd, log, config: { ensemble, propagator: 'log', pipelines } });
+  const owner = await joinRuntime({ cwd, log, config: { ensemble, strict: true, propagator: 'log', pipelines } });
   opened.push(owner);
   const app = define();
   record(
@@ -155,6 +155,7 @@ t("a guest's subscriptions to its new topic wait for the takeover, and a typo fa
   app.events('orders').subscribe(({ data }) => seen.push(`observed ${data}`));
   for (const typo of [app.events('odrers'), app.consume('odrers', { group: 'typo' }, () => {})])
     await assert.rejects(firstValueFrom<unknown>(typo), /topic odrers/);
+  await assert.rejects(firstValueFrom(app.consume('mail', { group: 'mail' }, () => {})), /away from pipeline mail/);
   for (const name of ['consumer books', 'events']) await logs(`${name} of topic orders: the older process`);
   await owner.stop();
   await order(app, 'tea');

@@ -99,11 +99,6 @@ export function apps(): Apps {
   return scope[APPS];
 }
 
-/** There are no hot reloads then, so another evaluation is a second bundle or a second app. */
-export function isProduction(): boolean {
-  return process.env.NODE_ENV === 'production';
-}
-
 export function logOf({ options }: Definition): Log {
   return options.log ?? createLog('runtime');
 }

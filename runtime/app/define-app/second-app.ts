@@ -1,7 +1,8 @@
 /** Decides whether another evaluation of `defineApp` replaces the running one, and which pipelines that would leave without a handler. */
 
+import { isProduction } from '../../kit/production.ts';
 import { hasPipelines, type Start } from '../join/succession.ts';
-import { type Definition, isProduction } from './definition.ts';
+import type { Definition } from './definition.ts';
 
 type Evaluation = Start & { readonly definition: Definition };
 

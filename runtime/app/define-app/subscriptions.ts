@@ -11,8 +11,9 @@ import { callSites, evaluatingModule } from '../../kit/call-sites.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { observeLater } from '../../kit/observe-later.ts';
 import { phases } from '../../kit/plugin-phases.ts';
+import { isProduction } from '../../kit/production.ts';
 import { Observable } from '../../kit/rxjs.ts';
-import { type AppHost, apps, type Definition, type Evaluation, isProduction, type Subscribed } from './definition.ts';
+import { type AppHost, apps, type Definition, type Evaluation, type Subscribed } from './definition.ts';
 
 /** The subscriptions of one evaluation of `defineApp`. */
 export class AppSubscriptions {

@@ -35,8 +35,6 @@ const POLL_MS = 5;
 const HANDOVER_MS = 1000;
 /** The reads that a caller may repeat until some work is done. A handle's `get`, `list` and `counts` use them too. */
 const POLLS: ReadonlySet<OperationName> = new Set(['stateOf', 'peek', 'states', 'countStates', 'status']);
-/** These errors have no code, and the owner may be of an earlier release. */
-const UNKNOWN_TOPIC = /^(there is no|no pipeline has the) topic /;
 
 /** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';
@@ -51,6 +49,8 @@ export class JoinedRuntime extends RemoteRuntime {
   polledMs = Number.NEGATIVE_INFINITY;
   readonly #role = new BehaviorSubject<Role>('guest');
   readonly #succession: Succession;
+  /** The topics of this process that an owner was seen to lack. */
+  readonly #newTopics = new Set<string>();
   #runtime: Runtime | null = null;
   readonly #endSessions: LastCalls = () => this.coordination.endSessions();
   #onGuest = (): void => {};
@@ -173,10 +173,16 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /** @internal */
-  protected override awaitsTopic(topic: string, error: unknown): boolean {
+  protected override async awaitsTopic(topic: string): Promise<boolean> {
     const { topics, pipelines } = this.#succession.start.loaded.config;
     const isOwn = Object.hasOwn(topics, topic) || pipelines.some((one) => one.topic === topic);
-    return isOwn && this.owned === null && UNKNOWN_TOPIC.test(messageOf(error));
+    if (!isOwn || this.owned !== null) return false;
+    if (this.#newTopics.has(topic)) return true;
+    const status = await this.status().catch(() => null);
+    // The owner that has refused is gone, so the subscription tries again.
+    if (status === null || this.owned !== null) return true;
+    if (status.pipelines.topics.every(({ name }) => name !== topic)) this.#newTopics.add(topic);
+    return this.#newTopics.has(topic);
   }
 
   /** @internal The runtime that this process has opened, until its start is complete. */

@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url';
 import type { PipelineConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
 import { codeFiles, digestsFrom } from '../../events/pipeline/base/plugins/plugin-code.ts';
 import { isPath } from '../../events/pipeline/base/plugins/plugin-loader.ts';
-import { isProduction } from '../define-app/definition.ts';
+import { isProduction } from '../../kit/production.ts';
 
 interface Handlers {
   readonly config: { readonly pipelines: readonly PipelineConfig[] };

@@ -117,7 +117,7 @@ export interface StreamSubscription<Piece> {
   /** An attempt has failed, or the stream has ended. */
   readonly onBreak: () => void;
   /** Whether a refusal ends with a takeover. The stream then waits for that. */
-  readonly isEarly?: ((error: unknown) => boolean) | undefined;
+  readonly isEarly?: (() => Promise<boolean>) | undefined;
   /** Names the stream in the log. */
   readonly subject: string;
   readonly signal: AbortSignal;
@@ -262,7 +262,8 @@ export class HttpLink {
         } catch (error) {
           if (signal.aborted) return;
           const isAway = error instanceof RuntimeConnectionError && error.code !== 'REFUSED';
-          const isEarly = following.isEarly?.(error) === true;
+          const isEarly = !hasBegun && !isAway && (await following.isEarly?.()) === true;
+          if (signal.aborted) return;
           if (!hasBegun && !isAway && !isEarly) throw error;
           const cause = isEarly
             ? 'the older process that owns the data lacks this topic; waiting for the takeover'

@@ -70,7 +70,7 @@ export class RemoteMember implements DeliverySource {
   #longestGapMs = 0;
   #isClosed = false;
 
-  constructor(link: HttpLink, topic: string, options: ConsumerOptions, isEarly?: (error: unknown) => boolean) {
+  constructor(link: HttpLink, topic: string, options: ConsumerOptions, isEarly?: () => Promise<boolean>) {
     const { group, from, prefetchBytes, ack, unackedMax = ack === 'manual' ? undefined : AHEAD_MAX } = options;
     this.#link = link;
     this.#names = { topic, group };

@@ -219,7 +219,7 @@ export class RemoteRuntime extends CoordinatedOperations {
       let hasMissed = false;
       return this.#follow<EventsPiece>('runtime.events', subscriber, {
         subject: `events of topic ${name}`,
-        isEarly: (error) => this.awaitsTopic(name, error),
+        isEarly: () => this.awaitsTopic(name),
         params: () => ({ topic: name, ...place }),
         onBreak: () => {
           hasMissed = place === null;
@@ -271,7 +271,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   }
 
   async #joinGroup(topic: string, options: ConsumerOptions): Promise<RemoteMember> {
-    const source = new RemoteMember(this.#link, topic, options, (error) => this.awaitsTopic(topic, error));
+    const source = new RemoteMember(this.#link, topic, options, () => this.awaitsTopic(topic));
     this.#members.add(source);
     void source.ended.then(() => this.#members.delete(source));
     await source.joined;
@@ -292,8 +292,8 @@ export class RemoteRuntime extends CoordinatedOperations {
     return this.coordination.load();
   }
 
-  /** @internal Whether the error says only that the owner lacks a topic of this process's configuration. */
-  protected awaitsTopic(_topic: string, _error: unknown): boolean {
+  /** @internal Whether this process's configuration has the topic, and the owner's does not. */
+  protected async awaitsTopic(_topic: string): Promise<boolean> {
     return false;
   }
 
