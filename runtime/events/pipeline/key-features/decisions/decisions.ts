@@ -63,6 +63,9 @@ export class Decisions implements CommitPart {
       throw new RangeError(`${OPEN_MAX} cancels and retries of selections are unfinished: wait for them first`);
     this.#unstored.add(request);
     this.#connect();
+    // Tasks that have a slot may not have begun yet.
+    tasks.eager.storeAll();
+    tasks.attempts.recall((key) => barsTasksOf(request, key));
     try {
       await this.#store(request);
       await intake.store.mirror.whenReady(() => this.follow());
