@@ -13,7 +13,13 @@
 import { type RunExpiry, viewedKey } from '../../../../core/events/entries/state-view.ts';
 import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
-import { keyRecordText, parseKeyRecord, TIME_MAX_MS, withChange } from '../../../../core/events/state/key-record.ts';
+import {
+  dueMsOf,
+  keyRecordText,
+  parseKeyRecord,
+  TIME_MAX_MS,
+  withChange,
+} from '../../../../core/events/state/key-record.ts';
 import type { KeyStore, StoredKey } from '../../../../core/events/state/key-store.ts';
 import { NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
@@ -24,6 +30,8 @@ import type { Intake } from '../event-path/intake/intake.ts';
 
 const ENDED = ['done', 'cancelled', 'failed'];
 const PAGE = { keys: 250, chars: 256 * 1024, pauseMs: 1 };
+/** A page waits this long for the runs of the last one to be deleted. Due timers count as waiting work, and new jobs queue behind them. */
+const DELETION = { waitMs: 5000, lookMs: 20 };
 const REPEAT_AFTER_MS = 1000;
 /** A workflow sets its timer a moment after the end that it records. */
 const SLACK_MS = 1000;
@@ -43,6 +51,8 @@ interface Pass {
   after: string | null;
   /** Whether it has left out a key, because that was changing, or its commit was refused. */
   hasGaps: boolean;
+  /** The keys of the last page, and the elapsed time until which the next one waits for them. */
+  moved?: { readonly keys: readonly string[]; readonly untilMs: number };
 }
 
 export class KeepTimes implements CommitPart {
@@ -123,9 +133,21 @@ export class KeepTimes implements CommitPart {
     if (pass === null) return;
     const [status] = pass.statuses;
     if (status === undefined) return this.#finish(pass);
-    const keys = this.#options.intake.store.mirror.read((records) => this.#takePage(records, pass, status));
+    if (this.#isDeleting(pass)) {
+      this.#nextMs += DELETION.lookMs;
+      return;
+    }
+    const { intake, seams } = this.#options;
+    const keys = intake.store.mirror.read((records) => this.#takePage(records, pass, status));
+    pass.moved = { keys, untilMs: seams.clock.elapsedMs() + DELETION.waitMs };
     if (keys.length > 0) this.#commit(pass, keys.length, (draft) => this.#moveTimers(pass, keys, draft));
   };
+
+  #isDeleting({ moved }: Pass): boolean {
+    const { intake, seams } = this.#options;
+    if (moved === undefined || seams.clock.elapsedMs() >= moved.untilMs) return false;
+    return moved.keys.some((key) => (dueMsOf(intake.store.keys.committed(key)) ?? Infinity) <= seams.clock.now());
+  }
 
   /** @returns the keys whose timers are too late */
   #takePage(records: KeyStore, pass: Pass, status: string): string[] {
@@ -160,9 +182,10 @@ export class KeepTimes implements CommitPart {
 
   /** The key's record with an earlier timer. Null if it needs none. */
   #shortened(records: KeyStore, { key, text }: StoredKey): string | null {
-    const { timer, dueMsOf } = this.#options.expiry;
+    const { expiry } = this.#options;
+    const { timer } = expiry;
     const record = parseKeyRecord(text);
-    const at = dueMsOf(viewedKey(key, record, new StoredEntries(records, key))) ?? Infinity;
+    const at = expiry.dueMsOf(viewedKey(key, record, new StoredEntries(records, key))) ?? Infinity;
     const setMs = record.timers.find(({ name }) => name === timer)?.atMs ?? Infinity;
     // A repair can have stored any number as the run's end.
     const isEarlier = at >= 0 && at + SLACK_MS < Math.min(setMs, TIME_MAX_MS);
