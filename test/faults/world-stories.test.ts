@@ -44,6 +44,20 @@ t('get does not show a start that was unread on Kafka when its key was erased', 
   assert.is(failure?.message, undefined);
 });
 
+for (const site of ['log', 'kafka'])
+  t(`on ${site}, a queue that no worker has is listed and emptied`, async () => {
+    const report = { pipeline: 'report', via: 0, waitsForStart: true };
+    const start = (owner: string): Step => ({ kind: 'job', afterMs: 2000, args: { ...JOB, ...report, owner } });
+    const list = { kind: 'read', afterMs: 2000, args: { ...report, ago: 0, how: 'list' } };
+    const empty = { kind: 'cancel-many', afterMs: 2000, args: { ...report, keepRunning: true } };
+    const steps = [list, start('acme/ada'), start('dee'), list, empty, start('acme/bob'), list];
+    const lines: string[] = [];
+    const mix = { site, kinds: ['job'], settings: 1 };
+    const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+    assert.is(failure?.message, undefined);
+    assert.match(lines.join('\n'), /work waits for report/);
+  });
+
 t('on Kafka, a growth and a rolling deploy interrupt no job and no step', async () => {
   const order = { pipeline: 'order', owner: 'dee', waitMs: 3000, mishap: 'none', at: 'charge', isDeclined: false };
   const plain = { approvalMs: null, approveAfterMs: null, child: null, childTimeoutMs: null };

@@ -137,6 +137,23 @@ t('you can count, list, pause and empty a missing queue, and all of that holds w
   await eventually(async () => (await back.counts()).cancelled === 4);
 });
 
+t('a missing queue on Kafka lists no start that was erased or dropped while it was unread', async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort, kafkaInitialRebalanceDelayMs: 0 };
+  others.push(await start({ config: { ensemble }, log: () => {} }));
+  const config = { propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 1 } } };
+  await (await deploy([mail, trial], config)).pause('trial');
+  const paused = await deploy([mail, trial], config);
+  for (const key of ['dropped', 'erased', 'kept']) await runsOf(paused, trial).start(key, { key });
+  await paused.cancel('trial', { key: 'dropped' });
+  await paused.erase('erased');
+  const listed = await collect(runsOf(await deploy([mail], config), trial).list());
+  assert.equal(
+    listed.map(({ key }) => key),
+    ['kept'],
+  );
+});
+
 t('the runs of a missing workflow keep their phases, and a cancel ends them once it returns', async () => {
   await runsOf(await deploy([mail, order]), order).start(undefined, { key: 'old' });
   await app?.catchUp('order');

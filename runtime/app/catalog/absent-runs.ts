@@ -6,11 +6,13 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { KeyWindow } from '../../../core/events/entries/key-window.ts';
 import type { CurrentKey } from '../../../core/events/entries/state-view.ts';
+import { EraseMarks } from '../../../core/events/erase/erase-marks.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { hasName, type TopicPlace } from '../../../core/events/plan/catalog.ts';
 import { isReader, topicsOf } from '../../../core/events/plan/config-shape.ts';
+import { KeyWindow } from '../../../core/events/plan/key-window.ts';
+import { readStoreEvent } from '../../../core/events/state/record-format.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../plugins/job/reader.ts';
@@ -21,6 +23,7 @@ import { isShownRefusal } from '../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../plugins/runs/run-state.ts';
 import { readerOf as workflowReaderOf } from '../../../plugins/workflow/reader.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import { erasedKeyHash } from '../../events/shared/erased-key-hash.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { findAbsent } from './absent-pipelines.ts';
 import { readCatalog } from './catalog-znodes.ts';
@@ -105,7 +108,7 @@ export class AbsentRuns {
 
   /** @returns where the next page begins */
   async #fill(page: Omit<AbsentPage, 'next'>, found: Found, request: PageRequest): Promise<string | null> {
-    const window = await this.#scan(found, request);
+    const { window, erased } = await this.#scan(found, request);
     const { read } = readsOf(readerFor(request));
     const common = { pipeline: found.storedName, pipelineNames: found.names, nowMs: this.#seams.clock.now() };
     let [count, chars] = [0, 0];
@@ -113,7 +116,8 @@ export class AbsentRuns {
       const { key } = stored;
       count += 1;
       if (count % KEYS_PER_TURN === 0) await nextTurn();
-      const current: CurrentKey = { ...stored, ...common, isBehind: true, stageOf: () => 'waiting' };
+      const unhandled = stored.unhandled.filter((one) => !erased.cover(one));
+      const current: CurrentKey = { ...stored, ...common, unhandled, isBehind: true, stageOf: () => 'waiting' };
       const run = read(current, { type: 'run' }).value as WorkflowRun | undefined;
       if (run?.phase === undefined || !isSelected(run, request)) continue;
       page.counts[run.phase] = (page.counts[run.phase] ?? 0) + 1;
@@ -129,7 +133,9 @@ export class AbsentRuns {
     return window.last;
   }
 
-  async #scan({ storedName, place }: Found, { prefix = '', after = null }: PageRequest): Promise<KeyWindow> {
+  async #scan({ storedName, place }: Found, { prefix = '', after = null }: PageRequest) {
+    // Kafka still has the unread events of erased keys.
+    const erased = new EraseMarks(erasedKeyHash);
     const window = new KeyWindow({ prefix, after, bytesMax: WINDOW_BYTES });
     // The events come first. If a worker handles one meanwhile, its run is then among the records.
     await this.#topics.use(place, async (topic) => {
@@ -137,9 +143,14 @@ export class AbsentRuns {
       for await (const some of deliveries) for (const one of some) window.addUnread(one);
     });
     await this.#topics.use({ ...place, topic: stateTopicOf(storedName) }, async (topic) => {
-      for await (const events of topic.scan()) for (const event of events) window.addStored(event);
+      for await (const events of topic.scan()) {
+        for (const record of events.flatMap((event) => readStoreEvent(event) ?? [])) {
+          window.addStored(record);
+          if (record.type === 'note') erased.apply(record);
+        }
+      }
     });
-    return window;
+    return { window, erased };
   }
 }
 

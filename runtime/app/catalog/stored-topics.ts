@@ -191,7 +191,11 @@ export class StoredTopics {
         partitions: end.offsets.length,
         offsetsPath,
         scan: () => scan(signal),
-        readFrom: (offsets) => until(external.follow({ ...end, offsets }, signal), end.offsets),
+        async *readFrom(offsets) {
+          // With the id that a pipeline sees, to which the marks of erases and cancels refer.
+          for await (const deliveries of until(external.follow({ ...end, offsets }, signal), end.offsets))
+            yield deliveries.map((one) => ({ ...one, topicId: broker }));
+        },
         deleteGroup: async (group) => {
           // Kafka has a copy of the offsets, where a new group of this name would start.
           const partitions = end.offsets.map((_, partition) => partition);

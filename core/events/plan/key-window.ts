@@ -6,17 +6,17 @@
  */
 
 import type { Delivery } from '../contracts.ts';
-import type { CloudEvent } from '../envelope/envelope.ts';
+import { type ViewedKey, viewedKey } from '../entries/state-view.ts';
+import { StoredEntries } from '../entries/stored-entries.ts';
+import { CANCEL_NOTES, type CancelMark, covers } from '../scheduling/cancel-marks.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { KeyStore } from '../state/key-store.ts';
 import { eventTextsIn } from '../state/packs.ts';
-import { deliveryIn, EVENT_BYTES, keyInNoteName, readStoreEvent, type StoreRecord } from '../state/record-format.ts';
+import { deliveryIn, EVENT_BYTES, keyInNoteName, type StoreRecord, storeEvent } from '../state/record-format.ts';
 import { memoryStore } from '../store/ordered-store.ts';
-import { type ViewedKey, viewedKey } from './state-view.ts';
-import { StoredEntries } from './stored-entries.ts';
 
-/** The notes that a view reads: entries, their generation, tasks, and the pieces of those. */
-const VIEWED_NOTE = /^(?:\+[\d.]+\/)?[exj]\//;
+/** The notes that a read needs: the marks of cancels, entries, their generation, tasks, and the pieces of those. */
+const VIEWED_NOTE = /^(?:\+[\d.]+\/)?[cexj]\//;
 /** The share of its size that a full window keeps. */
 const KEPT_SHARE = 0.75;
 
@@ -50,10 +50,9 @@ export class KeyWindow {
     this.#fullBytes = range.bytesMax;
   }
 
-  /** Takes an event of the state topic, which replaces the earlier one with its key. */
-  addStored(event: CloudEvent): void {
-    const record = readStoreEvent(event);
-    if (record !== null) this.#put(String(event.partitionkey), itemsIn(record));
+  /** Takes a record of the state topic, which replaces the earlier one in its place. */
+  addStored(record: StoreRecord): void {
+    this.#put(String(storeEvent(record, '').partitionkey), itemsIn(record));
   }
 
   addUnread(delivery: Delivery): void {
@@ -74,7 +73,9 @@ export class KeyWindow {
       const store = new KeyStore(memoryStore());
       for (const { record } of own) if (record !== undefined) store.apply(record);
       const viewed = viewedKey(key, parseKeyRecord(store.key(key)?.text ?? null), new StoredEntries(store, key));
-      yield { ...viewed, unhandled: own.flatMap(({ delivery }) => delivery ?? []) };
+      const marks = store.notes(CANCEL_NOTES).map(({ text }): CancelMark => JSON.parse(text));
+      const events = own.flatMap(({ delivery }) => delivery ?? []);
+      yield { ...viewed, unhandled: events.filter((one) => !marks.some((mark) => covers(mark, one))) };
     }
   }
 

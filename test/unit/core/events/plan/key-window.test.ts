@@ -1,19 +1,19 @@
 /** Windows over the scan of a pipeline's topics. */
 
 import type { Delivery } from '../../../../../core/events/contracts.ts';
-import { KeyWindow } from '../../../../../core/events/entries/key-window.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
-import { type StoreRecord, storeEvent, waitingText } from '../../../../../core/events/state/record-format.ts';
+import { KeyWindow } from '../../../../../core/events/plan/key-window.ts';
+import { type StoreRecord, waitingText } from '../../../../../core/events/state/record-format.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('core/events/entries/key-window');
+const t = suite('core/events/plan/key-window');
 const KEYS = Array.from({ length: 50 }, (_, at) => `k${(at * 37) % 50}`);
 const EVENT: CloudEvent = { specversion: '1.0', id: 'id', source: '/test', type: 'start' };
 
 const deliveryOf = (key: string, offset: number): Delivery => ({ topic: 't', partition: 0, offset, key, event: EVENT });
 
 function scan(window: KeyWindow): void {
-  const add = (record: StoreRecord) => window.addStored({ ...EVENT, ...storeEvent(record, 'id') } as CloudEvent);
+  const add = (record: StoreRecord) => window.addStored(record);
   const pack = KEYS.map((key, at) => waitingText({ dueMs: 0, as: 1, seek: 0 }, deliveryOf(key, at)));
   for (const [at, key] of KEYS.entries()) window.addUnread(deliveryOf(key, 100 + at));
   for (const key of [...KEYS, 'k-gone', 'other']) add({ type: 'key', partition: 0, key, text: '[null,"old"]' });
