@@ -10,8 +10,9 @@
 export type { DeadLetter } from '../../core/events/contracts.ts';
 export type { EntriesOptions, Entry } from '../../core/events/entries/entries.ts';
 
-// It captures the context of its import, which should be that of your program and not that of its first request.
+// These capture the async context and `Math.random`. Later, they could get those of a request or a test.
 import '../kit/empty-context.ts';
+import '../events/shared/seams.ts';
 
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
 export type { EraseOptions, EraseResult, KeysToErase, NotErased } from '../../core/events/erase/erase-plan.ts';

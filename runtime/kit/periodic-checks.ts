@@ -82,6 +82,7 @@ export class PeriodicChecks {
   #tick(): void {
     const nowMs = this.#thread.nowMs();
     const activeMs = this.#thread.activeMs();
+    if (nowMs < this.#workedMs) this.#workedMs = nowMs;
     const isBusy = activeMs - this.#lastTick.activeMs > BUSY_SHARE * (nowMs - this.#lastTick.nowMs);
     if (isBusy || this.#hasWorked || this.#openWork > 0) this.#workedMs = nowMs;
     this.#hasWorked = false;
@@ -90,7 +91,8 @@ export class PeriodicChecks {
 
     for (const check of this.#checks) {
       // A timer may fire a little early, which must not cost the check a whole tick.
-      if (nowMs - check.ranMs < check.everyMs - TICK_MS.working / 2) continue;
+      // A test's fake timers may have set the clock ahead, and then back.
+      if (Math.abs(nowMs - check.ranMs) < check.everyMs - TICK_MS.working / 2) continue;
       check.ranMs = nowMs;
       check.run();
     }

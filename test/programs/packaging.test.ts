@@ -34,6 +34,10 @@ const FILES = {
   'parts.js': `import { connectRuntime } from 'threadkeeper/client';
     import { defineWorkflow } from 'threadkeeper/workflow';
     console.log(typeof connectRuntime, defineWorkflow({ name: 'order', startOn: 'placed', async run() {} }).name);`,
+  'late.js': `import 'threadkeeper';
+    Math.random = () => 7;
+    const { SYSTEM_SEAMS } = await import(new URL('../events/shared/seams.js', import.meta.resolve('threadkeeper')));
+    console.log(SYSTEM_SEAMS.random() < 1);`,
   'aliased.js': "import '@/lib/db';",
   'probe.js': `import { defineHandler } from 'threadkeeper/plugin';
     export const hasUndici = () => process.moduleLoadList.some((name) => name.includes('undici'));
@@ -71,6 +75,10 @@ function runBundled(file: string): string {
 
 t('an app with state loads no undici, and Node.js warns of nothing', () => {
   assert.is(run('main.js', './probe.js'), 'false false\n');
+});
+
+t('the package does not keep a mock of Math.random that a test sets after the import', () => {
+  assert.is(run('late.js'), 'true\n');
 });
 
 t('a handler file with an import alias gets a hint', () => {

@@ -35,7 +35,11 @@ function restingThread() {
     return counts;
   };
   pass(60_000);
-  return { checks, closing, pass };
+  const shiftClock = (ms: number): void => {
+    time.nowMs += ms;
+    for (const timer of timers) timer.dueMs += ms;
+  };
+  return { checks, closing, pass, shiftClock };
 }
 
 periodic('at rest, all checks share one wake-up per second', () => {
@@ -61,6 +65,16 @@ periodic("the host's own load ends the rest", () => {
   const { pass } = restingThread();
   pass(2000, { busyShare: 0.5 });
   assert.is(pass(10_000, { busyShare: 0.5 }).fast, 100);
+});
+
+periodic('the checks go on, and rest again, after fake timers have set the clock ahead and back', () => {
+  const { checks, pass, shiftClock } = restingThread();
+  shiftClock(86_400_000);
+  checks.noteWork();
+  pass(1000);
+  shiftClock(-86_400_000);
+  pass(10_000);
+  assert.equal(pass(60_000), { wakeUps: 60, fast: 60, slow: 60 });
 });
 
 periodic('long turns of the event loop do not stretch a slow check', () => {
