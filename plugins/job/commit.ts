@@ -25,12 +25,12 @@ export function commitOf(turn: Turn, loaded: Loaded, key: string, { isShared }: 
   const { job } = record;
   if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
 
-  tellParent(turn, loaded.record?.job);
+  if (job?.owner !== undefined) tellParent(turn, loaded.record?.job);
   for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
   // Read the result first, because a large one is about to leave the record.
   const result = job?.result?.value;
   const entries = { ...moveLargeValues(record, loaded), ...updateOutcomes(turn) };
-  answerAskers(turn, result);
+  if (record.asked !== undefined) answerAskers(turn, result);
 
   const timers = timersOf(record, turn.rules.keepMs);
   if (turn.voidsRetry) timers.retry = null;

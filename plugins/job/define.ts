@@ -105,7 +105,9 @@ export function defineJob<
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
   // `run` may be left out, but `run: undefined` is a failed import.
   const fault =
-    faultInSettings({ run() {}, ...definition }) ?? faultIn(definition) ?? faultInSchedule(definition.schedule);
+    faultInSettings({ run() {}, ...definition }) ??
+    faultIn(definition) ??
+    (definition.schedule === undefined ? null : faultInSchedule(definition.schedule));
   if (fault !== null) throw new TypeError(`job ${name} ${fault}`);
   const rules: Rules = {
     name,
@@ -128,7 +130,7 @@ export function defineJob<
     priorities: true,
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
-    schedules: cronOptionsOf(definition.schedule, startOn),
+    schedules: definition.schedule === undefined ? [] : cronOptionsOf(definition.schedule, startOn),
     view: {
       ...viewOf(rules),
       ...readsOf(readerOf(rules)),

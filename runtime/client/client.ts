@@ -12,7 +12,15 @@ import { writeNothing } from './connection/frame-writer.ts';
 import { CONFIG_PATH, type EnsembleConfig, getConfig, type Reconfiguration, reconfig } from './ensemble-config.ts';
 import * as bulk from './operations/bulk.ts';
 import { type CommitListener, type FollowOptions, followCommits } from './operations/following.ts';
-import * as watching from './operations/watching.ts';
+import {
+  type AddWatchOptions,
+  addWatch,
+  checkWatches,
+  type RemoveWatchesOptions,
+  removeListener,
+  removeWatches,
+  type WatchSelection,
+} from './operations/watching.ts';
 import * as znodes from './operations/znodes.ts';
 import type { ClientOptions } from './options.ts';
 import type {
@@ -313,8 +321,8 @@ export class Client extends PastHandle {
    * await client.create('/a/b');
    * events; // → ['nodeCreated /a', 'nodeCreated /a/b']
    */
-  addWatch(path: string, listener: WatchListener, options: watching.AddWatchOptions = {}): Promise<void> {
-    return this.#read('addWatch', path, options, () => watching.addWatch(this.requester, { path, listener, options }));
+  addWatch(path: string, listener: WatchListener, options: AddWatchOptions = {}): Promise<void> {
+    return this.#read('addWatch', path, options, () => addWatch(this.requester, { path, listener, options }));
   }
 
   /**
@@ -324,8 +332,8 @@ export class Client extends PastHandle {
    * await client.getData('/', { watch: () => undefined });
    * await client.checkWatches('/', 'data');
    */
-  checkWatches(path: string, type: watching.WatchSelection = 'any', options: CallOptions = {}): Promise<void> {
-    return this.#read('checkWatches', path, options, () => watching.checkWatches(this.requester, path, type, options));
+  checkWatches(path: string, type: WatchSelection = 'any', options: CallOptions = {}): Promise<void> {
+    return this.#read('checkWatches', path, options, () => checkWatches(this.requester, path, type, options));
   }
 
   /**
@@ -339,8 +347,8 @@ export class Client extends PastHandle {
    * await client.removeWatches('/');
    * events; // → ['dataWatchRemoved']
    */
-  removeWatches(path: string, options: watching.RemoveWatchesOptions = {}): Promise<void> {
-    return this.#read('removeWatches', path, options, () => watching.removeWatches(this.requester, path, options));
+  removeWatches(path: string, options: RemoveWatchesOptions = {}): Promise<void> {
+    return this.#read('removeWatches', path, options, () => removeWatches(this.requester, path, options));
   }
 
   /**
@@ -354,7 +362,7 @@ export class Client extends PastHandle {
    * events; // → []
    */
   removeWatch(path: string, listener: WatchListener): void {
-    watching.removeListener(this.requester, path, listener);
+    removeListener(this.requester, path, listener);
   }
 
   /**

@@ -1,6 +1,9 @@
 /**
  * Lists the modules that the main thread of an app loads until its first job has ended, for any built tree. Those are the package's own
  * modules that V8 has compiled, and the dependencies and parts of Node.js that they import, each by its name.
+ *
+ * The count varies by about ten. If the job is published before its reader waits, it is read from the log, which loads the decoders. On a
+ * slow machine, periodic checks and further commits also come before its end.
  */
 
 import { execFileSync } from 'node:child_process';

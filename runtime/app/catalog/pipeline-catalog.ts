@@ -90,7 +90,8 @@ export class PipelineCatalog implements CatalogAccess {
   readonly #unread: UnreadTopics | null;
   readonly #options: CatalogOptions & { readonly seams: Seams };
   readonly #znodes: EventZnodes;
-  readonly #unreadOnKafka: UnreadOnKafka;
+  /** Null until a configuration uses Kafka. */
+  readonly #unreadOnKafka: () => UnreadOnKafka | null;
   readonly #awaited: AwaitedTopics;
   /** Aborted at the end of a stop. `options.signal` is aborted at its beginning, when callers may still start jobs. */
   readonly #closing = sharedAbort();
@@ -109,7 +110,12 @@ export class PipelineCatalog implements CatalogAccess {
       new UnreadTopics({ znodes: this.#znodes, eventLog, isConfigured, warn: (text) => seams.log.warn(text) });
     const usesKafka = (): boolean => stepsOnKafka(this.#config).length > 0;
     const topics = () => this.#topics(this.#config, signal);
-    this.#unreadOnKafka = new UnreadOnKafka({ znodes: this.#znodes, usesKafka, topics, isConfigured, seams, signal });
+    let onKafka: UnreadOnKafka | null = null;
+    this.#unreadOnKafka = () => {
+      if (usesKafka())
+        onKafka ??= new UnreadOnKafka({ znodes: this.#znodes, usesKafka, topics, isConfigured, seams, signal });
+      return onKafka;
+    };
     const closing = this.#closing.signal;
     this.#awaited = new AwaitedTopics({
       znodes: new EventZnodes(options.znodes, seams, closing),
@@ -135,7 +141,7 @@ export class PipelineCatalog implements CatalogAccess {
     const [waiting, unread = []] = await Promise.all([this.#waiting.findings(), this.#unread?.findings()]);
     // One line for each pipeline, with the newer count.
     const others = this.leftBehind.filter(({ pipeline }) => !waiting.some((one) => one.pipeline === pipeline));
-    return [...others, ...waiting, ...unread, ...this.#unreadOnKafka.findings()];
+    return [...others, ...waiting, ...unread, ...(this.#unreadOnKafka()?.findings() ?? [])];
   }
 
   /** Publishes to a topic that the configuration does not have. @param toLog  publishes to a topic that exists in the event log */
@@ -189,7 +195,7 @@ export class PipelineCatalog implements CatalogAccess {
 
   /** A warning is no reason to fail a start. */
   async #watchUnread(): Promise<void> {
-    this.#unreadOnKafka.watch();
+    this.#unreadOnKafka()?.watch();
     this.#waiting.look();
     await this.#unread
       ?.load()

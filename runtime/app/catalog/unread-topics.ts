@@ -42,7 +42,8 @@ export class UnreadTopics {
   /** Call it once a configuration runs, or a pipeline is forgotten. It does not wait for the topics. */
   async load(): Promise<void> {
     const { znodes, isConfigured } = this.#options;
-    const all = forgottenIn(Buffer.from((await znodes.read(FORGOTTEN_PATH))?.data ?? []).toString());
+    const stored = await znodes.read(FORGOTTEN_PATH);
+    const all = stored === null ? [] : forgottenIn(Buffer.from(stored.data ?? []).toString());
     const topics = all.flatMap(({ pipeline, read = [] }) => read.map((one) => ({ ...one, pipeline })));
     this.#watched = new Map(topics.filter(({ topic }) => !isConfigured(topic)).map((one) => [one.topic, one]));
     this.#published.clear();

@@ -55,12 +55,9 @@ interface ApiOptions {
 export class ApiServer {
   readonly #options: ApiOptions;
   #requests: AdminRequests<Runtime> | null = null;
-  readonly #bodies = new EvictingBudget<http.IncomingMessage>(BODIES_BYTES_MAX, (request) => {
-    const reason = `unfinished requests take more than ${BODIES_BYTES_MAX} bytes`;
-    this.#options.log('warn', `page: closing the connection from ${request.socket.remoteAddress}: ${reason}`);
-    request.destroy();
-  });
-  readonly #unread = new UnreadResponses((text) => this.#options.log('warn', `page: ${text}`));
+  /** An app without guests gets no request, and needs neither budget. */
+  #usedBodies: EvictingBudget<http.IncomingMessage> | null = null;
+  #usedUnread: UnreadResponses | null = null;
   /** The responses that are not sent in full. */
   readonly #open = new Set<http.ServerResponse>();
   /** Those that wait for a handler or for the backup. */
@@ -84,6 +81,20 @@ export class ApiServer {
       else sendJson(response, statusOf(error), describeProblem(error));
     }
     this.#unread.count(response);
+  }
+
+  get #bodies(): EvictingBudget<http.IncomingMessage> {
+    this.#usedBodies ??= new EvictingBudget<http.IncomingMessage>(BODIES_BYTES_MAX, (request) => {
+      const reason = `unfinished requests take more than ${BODIES_BYTES_MAX} bytes`;
+      this.#options.log('warn', `page: closing the connection from ${request.socket.remoteAddress}: ${reason}`);
+      request.destroy();
+    });
+    return this.#usedBodies;
+  }
+
+  get #unread(): UnreadResponses {
+    this.#usedUnread ??= new UnreadResponses((text) => this.#options.log('warn', `page: ${text}`));
+    return this.#usedUnread;
   }
 
   /** Closes the server once the calls that have begun are answered. Streams never end, except those of replies, so it does not wait for them. */

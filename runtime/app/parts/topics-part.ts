@@ -31,7 +31,7 @@ export class TopicsPart implements Part {
   readonly #uses: Uses;
   readonly #logObservers = new LogObservers();
   #usedExternalTopics: ExternalTopics | undefined;
-  readonly #stuck = new StuckGroups(monotonicMs);
+  #stuck: StuckGroups | null = null;
   #places: TopicPlaces | null = null;
 
   constructor(context: PartContext, uses: Uses) {
@@ -96,16 +96,18 @@ export class TopicsPart implements Part {
     this.#checkGroup(topic, options.group);
     const member = await this.#joinAsMember(topic, options);
     this.#places?.addConsumer(`consumer ${options.group} of topic ${topic}`, member);
+    this.#stuck ??= new StuckGroups(monotonicMs);
     member.notes = this.#stuck.add(member, { topic, group: options.group });
     return member;
   }
 
   async stuckGroups(): Promise<readonly StuckGroup[]> {
     const log = this.#uses.eventLog.current;
+    if (this.#stuck === null) return [];
     const logged = this.#stuck.list().filter(({ topic }) => this.isInEventLog(topic));
     if (log != null && logged.length > 0) {
       const checking = log.groups().then((summaries) => {
-        for (const { topic } of logged) this.#stuck.dropPassed(topic, summaries);
+        for (const { topic } of logged) this.#stuck?.dropPassed(topic, summaries);
       });
       await settlesWithin(checking, OFFSETS_WITHIN_MS);
     }

@@ -158,9 +158,7 @@ export class HttpLink {
   /** How many responses of the small pool wait for the backup. */
   #awaitingBackup = 0;
   /** Only for guests: a proxy could hold a reply back until the slowest of its batch has come. */
-  readonly #batches = new RequestBatches((body, onPiece, signal) =>
-    this.#read('runtime.requests', body, { onPiece, signal }, { agent: this.#agents.requests }),
-  );
+  #batches: RequestBatches | null = null;
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -355,7 +353,7 @@ export class HttpLink {
       call.isSent = true;
       const sent =
         direct?.call(call.name, call.body, signal, call.onStored).then(JSON.parse) ??
-        this.#batches.send(call.body, signal);
+        this.#openBatches().send(call.body, signal);
       return await sent.catch((error: unknown) => {
         throw error === this.#closing.signal.reason ? this.#lost(error) : error;
       });
@@ -366,6 +364,13 @@ export class HttpLink {
       if (agent === this.#agents.calls) this.#keepPoolFree(response);
     }
     return JSON.parse(await text(response).catch((error: unknown) => this.#lost(error)));
+  }
+
+  #openBatches(): RequestBatches {
+    this.#batches ??= new RequestBatches((body, onPiece, signal) =>
+      this.#read('runtime.requests', body, { onPiece, signal }, { agent: this.#agents.requests }),
+    );
+    return this.#batches;
   }
 
   /**

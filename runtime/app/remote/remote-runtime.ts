@@ -139,7 +139,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   /** The publishes that have left their queue, and have no response yet. */
   readonly #publishing = new TransientSet<Promise<Stored>>();
   readonly #members = new Set<RemoteMember>();
-  readonly #ids = new RequestIds(randomUUID);
+  #ids: RequestIds | null = null;
 
   /** Use `connectRuntime`. */
   constructor(link: HttpLink, log: Log) {
@@ -381,7 +381,9 @@ export class RemoteRuntime extends CoordinatedOperations {
 
   /** Another process may be an older version, which would store a counted id where its successor does not look. */
   #newId(): string {
-    return this.#link.direct?.isOpen === true ? this.#ids.next() : randomUUID();
+    if (this.#link.direct?.isOpen !== true) return randomUUID();
+    this.#ids ??= new RequestIds(randomUUID);
+    return this.#ids.next();
   }
 
   /** Holds publishes and requests back. @returns a function to call once the process knows the new subscription */

@@ -62,7 +62,7 @@ const NOT_LET_IN = zkCodeOf('SESSION_CLOSED_REQUIRE_SASL_AUTH');
 
 export class Session {
   readonly watches: SessionWatches;
-  readonly past = new PastQuestions();
+  #past: PastQuestions | null = null;
   readonly #follows = new FollowTable();
   readonly link: SessionLink;
   readonly #options: SessionOptions;
@@ -95,6 +95,11 @@ export class Session {
       onCloseTimeout: () => this.#end('closed'),
     });
     this.link.open();
+  }
+
+  get past(): PastQuestions {
+    this.#past ??= new PastQuestions();
+    return this.#past;
   }
 
   get state(): SessionState {
@@ -369,7 +374,7 @@ export class Session {
     this.#follows.onDown();
     this.#queue.blameOldest();
     this.#queue.failSent('CONNECTION_LOSS', cause.message);
-    this.past.failAll('CONNECTION_LOSS', cause.message);
+    this.#past?.failAll('CONNECTION_LOSS', cause.message);
     if (this.#closing !== null) this.#end('closed');
     else if (this.state === 'connected' || this.state === 'reconnected') this.#states.set('suspended');
   }
@@ -386,7 +391,7 @@ export class Session {
     this.link.close();
     this.#states.set(state);
     this.#queue.failSent('CONNECTION_LOSS', detail);
-    this.past.failAll('CONNECTION_LOSS', detail);
+    this.#past?.failAll('CONNECTION_LOSS', detail);
     this.#queue.failWaitingSince(Number.POSITIVE_INFINITY, this.#lostBy, detail);
     this.#credentials.onEnd(detail);
     this.#follows.drain(state === 'lost' ? new EnsembleError(this.#lostBy) : null);

@@ -6,7 +6,8 @@ import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts'
 import { seamsWith } from '../shared/seams.ts';
 
 export async function readMoves(znodes: Pick<EventZnodes, 'read'>): Promise<TopicMoves> {
-  return parseMoves((await znodes.read(MOVES_PATH))?.data ?? new Uint8Array());
+  const stored = await znodes.read(MOVES_PATH);
+  return stored === null ? new Map() : parseMoves(stored.data ?? new Uint8Array());
 }
 
 /** For an event log that is not open yet. Waits for the ensemble until the signal aborts. */

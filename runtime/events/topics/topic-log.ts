@@ -79,8 +79,8 @@ export class TopicLog implements Propagator {
   /** As it was when the topic was opened: a window that begins later does not know earlier events. */
   readonly #looksForRepetitions: boolean;
   #partitioner: Partitioner;
-  /** By partition. */
-  readonly #repetitions: DuplicateFilter[];
+  /** By partition, from its first use. */
+  readonly #repetitions: DuplicateFilter[] = [];
   /** Calls that wait for the end of a pause, in order; null: there is no pause. */
   #paused: (() => void)[] | null = null;
   #writes = 0;
@@ -89,7 +89,7 @@ export class TopicLog implements Propagator {
   #isClosed = false;
 
   constructor(options: TopicLogOptions) {
-    const { name, id, partitions, settings, clock } = options;
+    const { name, id, partitions, settings } = options;
     this.#options = options;
     this.name = name;
     this.id = id;
@@ -98,7 +98,6 @@ export class TopicLog implements Propagator {
     this.#settings = settings;
     this.#looksForRepetitions = settings.dedupeMs > 0;
     this.#partitioner = new Partitioner(partitions.length);
-    this.#repetitions = partitions.map((partition) => new DuplicateFilter(partition, settings, clock));
   }
 
   get settings(): TopicSettings {
@@ -130,7 +129,6 @@ export class TopicLog implements Propagator {
     this.#partitions.push(...added);
     this.#settings = { ...this.#settings, partitions: this.#partitions.length };
     this.#partitioner = new Partitioner(this.#partitions.length);
-    for (const one of added) this.#repetitions.push(new DuplicateFilter(one, this.#settings, this.#options.clock));
   }
 
   /** The number of events published since the start, and of duplicates dropped. */
@@ -304,7 +302,7 @@ export class TopicLog implements Propagator {
     if (failure === null) {
       this.#published += events.length;
       admission?.fate.settle();
-    } else if (admission !== undefined) this.#repetitionsOf(partition.index).withdraw(admission, failure);
+    } else if (admission !== undefined) this.#repetitionsOf(partition).withdraw(admission, failure);
   }
 
   /**
@@ -316,7 +314,7 @@ export class TopicLog implements Propagator {
   ): { readonly shares: readonly Share[]; readonly pending: readonly Promise<void>[] } {
     if (!this.#looksForRepetitions) return { shares: routed, pending: [] };
     const admitted = routed.map((share) => {
-      const admission = this.#repetitionsOf(share.partition.index).admit(share.events, by);
+      const admission = this.#repetitionsOf(share.partition).admit(share.events, by);
       this.#repeated += share.events.length - admission.fresh.length;
       return { admission, ...share, events: admission.fresh };
     });
@@ -327,7 +325,7 @@ export class TopicLog implements Propagator {
   }
 
   #windowsReady(shares: readonly Share[]): Promise<unknown> {
-    return Promise.all(shares.map(({ partition }) => this.#repetitionsOf(partition.index).windowReady()));
+    return Promise.all(shares.map(({ partition }) => this.#repetitionsOf(partition).windowReady()));
   }
 
   /**
@@ -338,17 +336,18 @@ export class TopicLog implements Propagator {
     if (!this.#looksForRepetitions) return routed;
     await this.#windowsReady(routed);
     for (;;) {
-      const pending = routed.flatMap(({ partition, events }) => this.#repetitionsOf(partition.index).pendingOf(events));
+      const pending = routed.flatMap(({ partition, events }) => this.#repetitionsOf(partition).pendingOf(events));
       // Synchronous with the check, so that no other call can begin with the same event in between.
       if (pending.length === 0) return this.#admit(routed, 'transaction').shares;
       await Promise.allSettled(pending);
     }
   }
 
-  #repetitionsOf(index: number): DuplicateFilter {
-    const repetitions = this.#repetitions[index];
-    if (repetitions === undefined) throw new RangeError(`topic ${this.name} has no partition ${index}`);
-    return repetitions;
+  #repetitionsOf(partition: Partition): DuplicateFilter {
+    const { settings, clock } = this.#options;
+    const filter = this.#repetitions[partition.index] ?? new DuplicateFilter(partition, settings, clock);
+    this.#repetitions[partition.index] = filter;
+    return filter;
   }
 
   #route(events: readonly CloudEvent[]): readonly Share[] {

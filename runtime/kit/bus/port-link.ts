@@ -43,7 +43,7 @@ export function openPortLink(port: MessagePort, options: Partial<LinkOptions> = 
 class PortLink implements Link {
   readonly #port: MessagePort;
   readonly #options: LinkOptions;
-  readonly #faults: LinkFaults;
+  #faults: LinkFaults | null = null;
   /** Gathers the batch that goes next; starts with room for the head. */
   readonly #writer = new JuteWriter(1 << 12);
   /** Batches that wait for the window, oldest first. */
@@ -70,10 +70,6 @@ class PortLink implements Link {
   constructor(port: MessagePort, options: LinkOptions) {
     this.#port = port;
     this.#options = options;
-    this.#faults = new LinkFaults(
-      (batch) => this.#post(batch),
-      () => this.#takeDown('lossy'),
-    );
     this.#startBatch();
     port.on('close', () => this.#onPeerClosed());
   }
@@ -176,11 +172,17 @@ class PortLink implements Link {
 
   inject(fault: LinkFault): void {
     if (fault.type === 'cut') this.#takeDown('cut');
-    else if (this.#isUp) this.#faults.inject(fault);
+    else if (this.#isUp) {
+      this.#faults ??= new LinkFaults(
+        (batch) => this.#post(batch),
+        () => this.#takeDown('lossy'),
+      );
+      this.#faults.inject(fault);
+    }
   }
 
   heal(): void {
-    if (this.#isUp) this.#faults.heal();
+    if (this.#isUp) this.#faults?.heal();
   }
 
   // ---- sending
@@ -205,7 +207,7 @@ class PortLink implements Link {
       this.#waiting.shift();
       this.#waitingBytes -= batch.length;
       this.#posted += batch.length;
-      this.#faults.pass(batch);
+      this.#pass(batch);
       if (!this.#isUp) return;
     }
   }
@@ -243,8 +245,13 @@ class PortLink implements Link {
     if (this.#isUp && this.#received - this.#told >= this.#options.windowBytes / 4) {
       this.#told = this.#received;
       const head = Buffer.alloc(HEAD_SIZE);
-      this.#faults.pass(head);
+      this.#pass(head);
     }
+  }
+
+  #pass(batch: Buffer): void {
+    if (this.#faults === null) this.#post(batch);
+    else this.#faults.pass(batch);
   }
 
   #onTaken(count: number): void {
@@ -271,7 +278,7 @@ class PortLink implements Link {
     if (!this.#isUp) return;
     this.#isUp = false;
     this.#downReason = reason;
-    this.#faults.stop();
+    this.#faults?.stop();
     this.#waiting.length = 0;
     this.#heldBack.length = 0;
     this.#waitingBytes = 0;

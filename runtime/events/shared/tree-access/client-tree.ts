@@ -16,15 +16,16 @@ import {
 type ClientTreeOptions = Pick<TreeSessionsOptions, 'connect'> & Partial<TreeSessionsOptions>;
 
 export function clientTree(options: ClientTreeOptions): TreeAccess {
-  const sessions = new TreeSessions({ clock: systemClock, random: chance, ...options });
+  let used: TreeSessions | undefined;
+  const sessions = (): TreeSessions => (used ??= new TreeSessions({ clock: systemClock, random: chance, ...options }));
   return {
     reached: (signal) =>
-      sessions.with(async (client) => {
+      sessions().with(async (client) => {
         await client.sync('/', { signal });
         return client.lastZxid;
       }, signal),
-    follow: (place, signal) => followTree(sessions, place, signal),
-    list: (place, signal) => listTree(sessions, place, signal),
+    follow: (place, signal) => followTree(sessions(), place, signal),
+    list: (place, signal) => listTree(sessions(), place, signal),
   };
 }
 

@@ -36,30 +36,27 @@ const SNAPPY_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
 const SNAPPY_HEADER = Buffer.concat([SNAPPY_MAGIC, Buffer.from([0, 0, 0, 1, 0, 0, 0, 1])]);
 
 /** Node.js has zstd from 22.15 on. */
-const native: Pick<typeof zlib, 'gunzipSync'> & {
+function native(): Pick<typeof zlib, 'gunzipSync'> & {
   readonly zstdCompressSync?: (bytes: Uint8Array) => Buffer;
   readonly zstdDecompressSync?: (bytes: Uint8Array, limits: { readonly maxOutputLength: number }) => Buffer;
-} = zlib;
-const { zstdCompressSync, zstdDecompressSync } = native;
+} {
+  return zlib;
+}
 
+/** Every reader loads this table, so it touches a codec's module only for a batch that needs it. */
 const UNPACK: Readonly<Record<Codec, (bytes: Buffer, bytesMax: number) => Buffer>> = {
   none: (bytes) => bytes,
   gzip: unpackGzip,
   snappy: unpackSnappy,
-  lz4: unpackLz4,
-  zstd:
-    zstdDecompressSync === undefined
-      ? unpackZstd
-      : (bytes, maxOutputLength) => zstdDecompressSync(bytes, { maxOutputLength }),
+  lz4: (bytes, bytesMax) => unpackLz4(bytes, bytesMax),
+  zstd: (bytes, bytesMax) =>
+    native().zstdDecompressSync?.(bytes, { maxOutputLength: bytesMax }) ?? unpackZstd(bytes, bytesMax),
 };
 
-const PACK: Readonly<Record<Codec, ((bytes: Buffer) => Buffer) | undefined>> = {
-  none: (bytes) => bytes,
-  gzip: packGzip,
-  snappy: packSnappy,
-  lz4: packLz4,
-  zstd: zstdCompressSync,
-};
+function packerOf(codec: Codec): ((bytes: Buffer) => Buffer) | undefined {
+  if (codec === 'none') return (bytes) => bytes;
+  return { gzip: packGzip, snappy: packSnappy, lz4: packLz4, zstd: native().zstdCompressSync }[codec];
+}
 
 let unpackedBytes = 0;
 
@@ -96,11 +93,11 @@ export function decompressForeign(codec: Codec, bytes: Uint8Array, bytesMax = FO
  */
 export function compressBatch(batch: Buffer, wanted: Codec): Buffer {
   // An older Node.js reads zstd and cannot write it. Each batch names its own codec, and clients know both.
-  const codec = PACK[wanted] === undefined ? 'gzip' : wanted;
+  const codec = packerOf(wanted) === undefined ? 'gzip' : wanted;
   const header = readBatchHeader(batch, 0);
   if (header.codec === codec) return batch;
   const records = decompress(header.codec, batch.subarray(BATCH_HEADER_SIZE, header.bytes), UNPACKED_BYTES_MAX);
-  const packed = (PACK[codec] ?? packGzip)(records);
+  const packed = (packerOf(codec) ?? packGzip)(records);
   if (header.codec === 'none' && packed.length >= records.length) return batch;
   const bytes = BATCH_HEADER_SIZE + packed.length;
   const result = Buffer.allocUnsafeSlow(bytes);

@@ -37,8 +37,9 @@ const VERSIONS = new Map([
   [produce.key, 9],
   [fetchRecords.key, 12],
   [listOffsets.key, 7],
-  [writeTxnMarkers.key, 1],
 ]);
+/** It is not in the table, because a start would then load the messages of transactions. */
+const MARKERS_VERSION = 1;
 
 /** The owner's response for one batch. */
 export interface ProduceAnswer {
@@ -241,7 +242,7 @@ export class OwnerLink {
     api: Api<Request, Response>,
     body: WrittenOf<Request>,
   ): Promise<ReadOf<Response>> {
-    const version = VERSIONS.get(api.key) ?? api.highest;
+    const version = VERSIONS.get(api.key) ?? (api.key === writeTxnMarkers.key ? MARKERS_VERSION : api.highest);
     return this.#ask(
       (id) => {
         const parts = encodeRequestParts(api, { version, correlationId: id, clientId: '' }, body);

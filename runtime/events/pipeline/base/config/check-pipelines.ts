@@ -339,7 +339,8 @@ async function checkHandler(
     isAfterOperators: operators.length > 0,
   });
   const startOn = loader.plugins.get(plugin)?.startOn;
-  const warnings = [...ignored, ...scheduleWarnings(assemble.config, whole, startOn)];
+  const hasGenerators = assemble.config.pipelines.some(({ generator }) => generator);
+  const warnings = [...ignored, ...(hasGenerators ? scheduleWarnings(assemble.config, whole, startOn) : [])];
   const { threads, timeoutMs, memoryMiB } = config;
   // A guest starts its threads early, from `given`, before it has loaded the definition. Keep that object if those threads still fit.
   const pool = threads === given.threads ? given : config;
@@ -375,7 +376,7 @@ async function checkHandler(
       return watches.load((safe) => recipe.create(options, { ...own, watch: safe }));
     };
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
-    const enter = await loadCallContexts(contextModules, log);
+    const enter = contextModules.length === 0 ? null : await loadCallContexts(contextModules, log);
     const loaded = { pipeline, handler, state, declares: recipe, clock, get, log: namedLog(log, `handler ${name}`) };
     return new InlineHost({ name, loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
   };

@@ -41,7 +41,7 @@ export class HandlerWatches {
   readonly #source: WatchZnode | undefined;
   readonly #log: PluginLog;
   readonly #clock: Clock;
-  readonly #values: ZnodeValues;
+  readonly #values: () => ZnodeValues;
   readonly #open = new Set<Subscriber<unknown>>();
   /** Subscribers without a first value. */
   readonly #waiting = new Set<Subscriber<unknown>>();
@@ -54,8 +54,9 @@ export class HandlerWatches {
     this.#source = source;
     this.#log = log;
     this.#clock = clock;
-    this.#values = new ZnodeValues(znodeSource);
-    this.get = this.#values.get.bind(this.#values);
+    let values: ZnodeValues | undefined;
+    this.#values = () => (values ??= new ZnodeValues(znodeSource));
+    this.get = ((znode: string | ZnodeDefinition) => this.#values().get(znode)) as ZnodeReader['get'];
   }
 
   /** Creates the handler, and waits for the first values. @throws what `create` does; Error if a znode cannot be read */
@@ -91,7 +92,7 @@ export class HandlerWatches {
     const isTyped = typeof znode === 'object' && znode !== null;
     const path = isTyped ? pathOf(znode) : znode;
     const items = this.#lasting<unknown>(path, (states) =>
-      isTyped ? this.#values.watch(znode, states, this.#clock) : states,
+      isTyped ? this.#values().watch(znode, states, this.#clock) : states,
     );
     return withSafeSubscribers(items, { path, log: this.#log, clock: this.#clock });
   }

@@ -53,7 +53,7 @@ export class AwaitedCalls {
   nextMs = Infinity;
   readonly #options: AwaitedOptions;
   readonly #causes: CauseLog;
-  readonly #heartbeats: Heartbeats;
+  #heartbeats: Heartbeats | null = null;
   readonly #byRef = new Map<string, RunningCall>();
   /**
    * Sets of task refs. `#changed` has the notes to check now, `#open` those to check every `LOOK_MS`, and `#committing` those that a
@@ -66,7 +66,6 @@ export class AwaitedCalls {
   constructor(options: AwaitedOptions) {
     this.#options = options;
     this.#causes = new CauseLog(options.seams.log);
-    this.#heartbeats = new Heartbeats(options);
   }
 
   get size(): number {
@@ -123,6 +122,7 @@ export class AwaitedCalls {
     if (stored === null || !mayStartIn(home)) return this.#release(ref);
     const note: CallNote = JSON.parse(stored.text);
     const found = { ref, partition: stored.partition, note };
+    this.#heartbeats ??= new Heartbeats(this.#options);
     const step = nextCallStep(note, { task, isAlive: this.#heartbeats.isAlive(note.sign), isBusy: isBusy(ref) });
     this.#open.add(ref);
     if (task === null || step === 'remove') return this.#commit(found, null, home);

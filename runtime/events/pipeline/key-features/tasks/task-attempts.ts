@@ -115,7 +115,7 @@ export class TaskAttempts {
   gateProblem: string | null = null;
   readonly #options: TaskAttemptsOptions;
   readonly #causes: CauseLog;
-  readonly #retries: RetryLog;
+  #retries: RetryLog | null = null;
   readonly #reports: TaskReports;
   readonly #byCall = new TransientMap<number, Attempt>();
   readonly #byRef = new TransientMap<string, Attempt>();
@@ -134,7 +134,6 @@ export class TaskAttempts {
   constructor(options: TaskAttemptsOptions) {
     this.#options = options;
     this.#causes = new CauseLog(options.seams.log);
-    this.#retries = new RetryLog(options.seams.log);
     this.suspects = new TaskSuspects({
       ...options,
       update: (task, progress) => new Promise((resolve) => this.#update(task, progress, resolve)),
@@ -467,7 +466,10 @@ export class TaskAttempts {
   #concludeAttempt(task: StoredTask, end: AttemptEnd): void {
     const { retry, seams } = this.#options;
     const verdict = afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() });
-    if (end.type === 'failed' && verdict.retry) this.#retries.onRetry(describe(task), end.failure, verdict.retry);
+    if (end.type === 'failed' && verdict.retry) {
+      this.#retries ??= new RetryLog(this.#options.seams.log);
+      this.#retries.onRetry(describe(task), end.failure, verdict.retry);
+    }
     this.conclude(task, verdict);
   }
 
