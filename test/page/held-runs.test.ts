@@ -42,7 +42,7 @@ t("a tenant's name leads to its run, with the input, results, attempts, stack, t
     await page.locator('.span.good i').first().boundingBox(),
   ];
   assert.ok(first !== null && last !== null && first.x < last.x && last.width > 3);
-  assert.match(String(await page.locator('.entry.open.bad').textContent()), /^flightHeld/);
+  assert.match(String(await page.locator('.entry.open.bad').textContent()), /^flight.*Held until/);
   assert.is(await page.locator('.dot.good').count(), 2);
   await assertAccessible(page);
   await page.getByRole('link', { name: 'pay-zeta/1' }).click();
