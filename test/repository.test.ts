@@ -110,14 +110,17 @@ const SEARCHES_MESSAGE =
   /(?:\bmessage|\bmessageOf\(\w+\)|\bString\(error\))\??\.(?:includes|startsWith|endsWith|indexOf|match|replace|split)\(|\.(?:test|exec)\((?:[\w.?]*\bmessage(?:Of)?\b|String\(error\))/;
 /** The files that may search a message, each with its reason. All others use `code`, so that we can reword our messages. */
 const MESSAGE_READERS: Readonly<Record<string, string>> = {
+  'core/events/envelope/json-change.ts': 'errors of V8',
   'core/events/results/redrive.ts': "the user's own filter",
   'core/events/results/unknown-pipeline.ts': 'earlier releases send no code',
   'core/kit/config-problems.ts': "an issue of a Standard Schema or a plugin's field has only a message",
+  'core/kit/deep-data.ts': 'errors of V8',
   'core/kit/errors.ts': 'stored dead letters have only the whole message',
   'core/kit/fields.ts': "hides a secret, also in the message of a plugin's field",
   'plugins/handlers/sql/connection.ts': 'errors of database drivers',
   'plugins/propagators/kafka/cluster.ts': 'errors of the Kafka client',
   'plugins/propagators/kafka/index.ts': 'errors of Node.js',
+  'plugins/runs/values.ts': 'errors of V8',
   'runtime/app/backup/copy.ts': 'replaces a temporary path, whatever the wording',
   'runtime/events/pipeline/base/handler/handler-pool.ts': 'errors of Node.js and Piscina',
   'runtime/events/pipeline/base/handler/handler-thread.ts': 'errors of Node.js',
