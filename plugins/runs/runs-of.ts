@@ -174,10 +174,11 @@ export class Runs<Data = unknown, Result = unknown> {
 
   readonly #explain = async (error: unknown): Promise<never> => {
     const { code, message } = propertiesOf(error);
-    if (code !== 'UNKNOWN_PIPELINE' || !(await this.#queries.isAwaited())) throw error;
-    throw Object.assign(propertiesOf(error), {
-      message: `${message}. Its starts are stored: ask again once a worker has it`,
-    });
+    if (code !== 'UNKNOWN_PIPELINE') throw error;
+    const advice = (await this.#queries.isAwaited())
+      ? 'Its starts are stored: ask again once a worker has it'
+      : `Its starts go to topic ${this.#topic}. If a pipeline with another name runs them, name it: runsOf(app, definition, { pipeline })`;
+    throw Object.assign(propertiesOf(error), { message: `${message}. ${advice}` });
   };
 
   /** @throws the error, unless it says that the worker lacks this pipeline */

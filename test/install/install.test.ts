@@ -89,7 +89,10 @@ t('the package type-checks at every door, and runs what init writes', async () =
   const client = connect(running.connectString);
   try {
     assert.ok(await client.exists('/threadkeeper'));
-    assert.match((await runThreadkeeper([], { cwd: project, main: 'try-jobs.mjs' })).stdout, /visit 1\n.*shipped/);
+    assert.match(
+      (await runThreadkeeper([], { cwd: project, main: 'try-jobs.mjs' })).stdout,
+      /visit 1\nmailed ada\n.*shipped/,
+    );
     const page = / page=(\S+)/.exec(running.stdout)?.[1] ?? 'no page';
     const files = [...(await (await fetch(page)).text()).matchAll(/ (?:href|src)="\.\/([^"]+)"/g)];
     assert.ok(files.length > 5);

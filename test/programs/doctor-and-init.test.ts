@@ -125,8 +125,16 @@ t('what init writes runs as it is', async () => {
   assert.match(made.stdout, 'node try-jobs.mjs');
   for (const visit of [1, 2]) {
     const { exitCode, stdout, stderr } = await runThreadkeeper([], { cwd: shop, main: 'try-jobs.mjs' });
-    assert.equal([exitCode, stdout], [0, `hello, Ada: visit ${visit}\ncharged 500 cents, and shipped\n`], stderr);
+    assert.equal(
+      [exitCode, stdout],
+      [0, `hello, Ada: visit ${visit}\nmailed ada\ncharged 500 cents, and shipped\n`],
+      stderr,
+    );
   }
+  assert.match(made.stdout, 'node --test test-jobs.mjs');
+  const tested = await runThreadkeeper([], { cwd: shop, main: 'test-jobs.mjs' });
+  assert.is(tested.exitCode, 0, tested.stdout);
+  assert.match(tested.stdout, /pass 1\b/);
   assert.is(readFileSync(join(shop, '.gitignore'), 'utf8'), 'node_modules/\n/data/\n');
 });
 

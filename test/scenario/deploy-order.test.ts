@@ -171,6 +171,7 @@ t('a queue that nobody has used is empty and arrives paused, but a wrong pipelin
   assert.equal([await jobs.counts(), await collect(jobs.list()), await jobs.cancel({})], [NO_RUNS, [], 0]);
   await jobs.pause();
   const wrong = runsOf(worker, mail, { pipeline: 'typo' });
+  await assert.rejects(wrong.get('1'), /there is no pipeline typo.*runsOf\(app, definition, \{ pipeline \}\)/);
   await assert.rejects(wrong.counts(), /there is no pipeline typo/);
   await assert.rejects(wrong.pause(), /there is no pipeline typo/);
   assert.is(await runsOf(await deploy([mail, extra]), extra).isPaused(), true);

@@ -1,6 +1,6 @@
 /**
- * `threadkeeper init [DIR]`: writes an app with a handler and a workflow into a new or existing project. If one of the files already
- * exists, it writes nothing. The rc file lists the pipelines, so that `threadkeeper start` can run the project too.
+ * `threadkeeper init [DIR]`: writes an app with a handler, a job, a workflow and a test into a new or existing project. If one of the
+ * files exists, it writes nothing. The rc file lists the pipelines, so that `threadkeeper start` can run the project too.
  */
 
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -32,7 +32,9 @@ const configuration = (extension: string, data: string) => ({
         retry: { attempts: 15, delayMs: 500, maxDelayMs: 30_000 },
       },
     },
-    { name: 'orders', topic: 'orders', handler: `./plugins/order.${extension}` },
+    // `runsOf` looks for a pipeline and a topic with the name of the definition.
+    { name: 'mail', topic: 'mail', handler: `./plugins/mail.${extension}` },
+    { name: 'order', topic: 'order', handler: `./plugins/order.${extension}` },
   ],
 });
 
@@ -59,25 +61,41 @@ export default defineHandler({
 });
 `;
 
+const JOB = `/** A job. It runs in the background, and is retried if it throws. */
+
+import { fields, text } from 'threadkeeper/plugin';
+import { defineJob } from 'threadkeeper/workflow';
+
+export const mail = defineJob({
+  name: 'mail',
+  input: fields({ to: text() }),
+  run: async ({ data }) => \`mailed \${data.to}\`,
+});
+
+// The rc file loads the default export.
+export default mail;
+`;
+
 const WORKFLOW = `/** A workflow. Each order has one run, which continues after a restart. */
 
-import { defineTopic, fields, number } from 'threadkeeper/plugin';
+import { fields, number } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
 
-export const orders = defineTopic('orders', fields({ cents: number() }));
-
-export default defineWorkflow({
+export const order = defineWorkflow({
   name: 'order',
   version: 1,
-  topic: orders,
-  startOn: 'placed',
-  async run({ data }, { step, sleep, waitFor, race }) {
+  input: fields({ cents: number() }),
+  async run({ data }, { step, waitFor }) {
     // Effects belong in steps. A failed step is retried, and a finished one keeps its result.
     const receipt = await step('charge', () => \`charged \${data.cents} cents\`);
-    await race({ packed: () => waitFor('packed'), late: () => sleep('pack', 500) });
+    const packed = await waitFor('packed', { timeoutMs: 86_400_000 });
+    if (!packed) return await step('refund', () => \`\${receipt}, and refunded\`);
     return await step('ship', () => \`\${receipt}, and shipped\`);
   },
 });
+
+// The rc file loads the default export.
+export default order;
 `;
 
 const APP = `import { defineApp } from 'threadkeeper';
@@ -87,17 +105,48 @@ const APP = `import { defineApp } from 'threadkeeper';
 export const app = defineApp();
 `;
 
-/** Always JavaScript: most TypeScript projects refuse imports that end in `.mts`. */
-const demo = (extension: string) => `import { app } from './jobs.${extension}';
+/** The demo and the test are always JavaScript: most TypeScript projects refuse imports that end in `.mts`. */
+const demo = (extension: string) => `import { runsOf } from 'threadkeeper/workflow';
+import { app } from './jobs.${extension}';
 import { guests } from './plugins/greeter.${extension}';
-import { orders } from './plugins/order.${extension}';
+import { mail } from './plugins/mail.${extension}';
+import { order } from './plugins/order.${extension}';
 
 console.log(await app.request(guests, { type: 'arrived', partitionkey: 'ada', data: { name: 'Ada' } }));
-console.log(await app.request(orders, { type: 'placed', partitionkey: crypto.randomUUID(), data: { cents: 500 } }));
+
+const mails = runsOf(app, mail);
+const job = await mails.start({ to: 'ada' });
+console.log(await mails.result(job.key));
+
+const orders = runsOf(app, order);
+const { key } = await orders.start({ cents: 500 });
+await orders.send(key, 'packed');
+console.log(await orders.result(key));
+
 await app.stop();
 `;
 
+const test = (extension: string) => `import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { testTopology } from 'threadkeeper/testing';
+import { runsOf } from 'threadkeeper/workflow';
+import { order } from './plugins/order.${extension}';
+
+test('an order that nobody packs is refunded after a day', async (t) => {
+  // It runs in memory, on a clock that only the test moves.
+  const topology = await testTopology({ handlers: [order] });
+  t.after(() => topology.close());
+  const orders = runsOf(topology, order);
+
+  const { key } = await orders.start({ cents: 500 });
+  await topology.advance(86_400_000);
+  assert.equal(await orders.result(key), 'charged 500 cents, and refunded');
+});
+`;
+
 const DEMO_FILE = 'try-jobs.mjs';
+/** `node --test` finds this name. A project's Jest or Vitest, which could not run the file, does not. */
+const TEST_FILE = 'test-jobs.mjs';
 
 /** @returns the exit code: 1 if a file already exists or cannot be written */
 export function runInit(directory: string): ExitCode {
@@ -105,16 +154,19 @@ export function runInit(directory: string): ExitCode {
   // .mjs is a module in every project. Node.js runs TypeScript from 22.18 on, and before that with tsx.
   const isTyped = existsSync(join(root, 'tsconfig.json')) && (stripsTypes() || isInstalledIn(root, 'tsx'));
   const extension = isTyped ? 'mts' : 'mjs';
-  const start = `${isTyped && !stripsTypes() ? 'npx tsx' : 'node'} ${DEMO_FILE}`;
+  const runner = isTyped && !stripsTypes() ? 'npx tsx' : 'node';
+  const scripts = { start: `${runner} ${DEMO_FILE}`, test: `${runner} --test ${TEST_FILE}` };
   // Many projects have a folder of this name, which git must not ignore.
   const data = existsSync(join(root, 'data')) ? 'threadkeeper-data' : 'data';
-  const manifest = { name: 'my-app', private: true, type: 'module', scripts: { start } };
+  const manifest = { name: 'my-app', private: true, type: 'module', scripts };
   const files: readonly (readonly [path: string, content: string])[] = [
     ['.threadkeeperrc.json', json(configuration(extension, data))],
     [`plugins/greeter.${extension}`, HANDLER],
+    [`plugins/mail.${extension}`, JOB],
     [`plugins/order.${extension}`, WORKFLOW],
     [`jobs.${extension}`, APP],
     [DEMO_FILE, demo(extension)],
+    [TEST_FILE, test(extension)],
     ...(existsSync(join(root, 'package.json')) ? [] : ([['package.json', json(manifest)]] as const)),
   ];
   const existing = files.filter(([path]) => existsSync(join(root, path))).map(([path]) => path);
@@ -141,7 +193,8 @@ export function runInit(directory: string): ExitCode {
       'Next:',
       ...(place === '' ? [] : [`  cd ${place}`]),
       ...(isInstalledIn(root, 'threadkeeper') ? [] : [`  npm install ${packageFrom(root)}`]),
-      `  ${start}`,
+      `  ${scripts.start}`,
+      `  ${scripts.test}`,
     ].join('\n'),
   );
   return ExitCode.ok;
