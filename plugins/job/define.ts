@@ -62,13 +62,14 @@ export interface JobSettings<Topic extends TopicRef = string, Options = undefine
   ): Result | PromiseLike<Result>;
 }
 
-/** The argument of `defineJob`. `Added` has further members of `run`'s context. */
+/** The argument of `defineJob`. `Added` has further members of `run`'s context, and `Annotated` of its event. */
 export interface JobOptions<
   Topic extends TopicRef = string,
   Options = undefined,
   Input = undefined,
   Result = unknown,
   Added = unknown,
+  Annotated = unknown,
 > extends Omit<JobSettings<Topic, Options, Input, Result>, 'keepMs' | 'run'> {
   /**
    * How long an ended job is kept, or that time for each outcome. It may be `Infinity`. A cancelled job counts as `done`. If you lower
@@ -80,10 +81,22 @@ export interface JobOptions<
    * jobs can leave it out.
    */
   run?(
-    event: StartEvent<NoInfer<Topic>, NoInfer<Input>>,
+    event: StartEvent<NoInfer<Topic>, NoInfer<Input>> & Annotated,
     context: Added & WithGet<JobContext<NoInfer<Options>>>,
   ): Result | PromiseLike<Result>;
 }
+
+/** `Data` is inferred from the annotation of `run`'s event. It counts only if there is one, and no schema gives a type. */
+type IfAnnotated<Topic, Input, Data, Then, Else> = unknown extends Data
+  ? Else
+  : unknown extends StartEvent<Topic, Input>['data']
+    ? Then
+    : Else;
+
+type AnnotatedEvent<Topic, Input, Data> = IfAnnotated<Topic, Input, Data, { readonly data: Data }, unknown>;
+
+/** Lets the annotation stand in for `input`. */
+type InputOf<Topic, Input, Data> = IfAnnotated<Topic, Input, Data, NoInfer<StandardSchema<Data>>, Input>;
 
 /**
  * Defines a queue of jobs. Add jobs with `runsOf`.
@@ -93,15 +106,22 @@ export interface JobOptions<
  *       input: z.object({ to: z.string() }),
  *       run: ({ data }, { id }) => sendWelcome(data.to, id),
  *     });
+ *
+ * For types without a schema, annotate the event: `run: ({ data }: { data: Mail }) => …`. Nothing then checks the data at run time.
  */
 export function defineJob<
   Topic extends TopicRef = string,
   Options = undefined,
   Input extends StandardSchema | undefined = undefined,
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
+  Data = unknown,
 >(
-  definition: WithLiveOnFailure<JobOptions<Topic, Options, Input, Result, Logging>, Topic, Input>,
-): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
+  definition: WithLiveOnFailure<
+    JobOptions<Topic, Options, Input, Result, Logging, AnnotatedEvent<Topic, Input, Data>>,
+    Topic,
+    InputOf<Topic, Input, Data>
+  >,
+): RunPlugin<StartData<Topic, InputOf<Topic, Input, Data>>, Stored<Result>> {
   const { name, startOn = 'start', ifOpen = 'update', retry = {}, timeoutMs = TIMEOUT_MS } = definition;
   // `run` may be left out, but `run: undefined` is a failed import.
   const fault =
