@@ -1,7 +1,7 @@
 // timeout: 1800s
 /** examples/agent as its README says: copied out of the checkout, installed, type-checked and tested. */
 
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { executablePath } from '../page/looking.ts';
 import { makeShop } from '../support/installed-shop.ts';
@@ -20,6 +20,38 @@ t('it compiles in strict mode without casts', async () => {
     assert.not.match(code, /\bas \w|\bany\b|\w![.;,)]/, name);
   }
   await run('npm', 'run', 'check');
+});
+
+/** The AI SDK's messages hold recursive JSON, which the type of a stored result must not expand for ever. */
+const STORED_MESSAGES = `
+import type { JSONValue, ToolModelMessage, generateText } from 'ai';
+import { defineWorkflow } from 'threadkeeper/workflow';
+
+declare const generated: Awaited<ReturnType<typeof generateText>>;
+declare const column: JSONValue;
+
+export default defineWorkflow({
+  name: 'messages',
+  version: 1,
+  async run(_, { step }) {
+    const json: JSONValue = await step('load', () => column);
+    const stored = await step('ask', () => generated.response.messages);
+    // The other messages may have bytes, which JSON does not keep.
+    const results: ToolModelMessage[] = stored.filter((message) => message.role === 'tool');
+    const role: (typeof stored)[number]['role'] = 'assistant';
+    return { json, results, role };
+  },
+});
+`;
+
+t("a step may return the AI SDK's messages and JSON values", async () => {
+  const file = join(project, 'stored-messages.ts');
+  writeFileSync(file, STORED_MESSAGES);
+  try {
+    assert.match(await run('npm', 'run', 'check', '--', '--listFiles'), 'stored-messages.ts');
+  } finally {
+    rmSync(file);
+  }
 });
 
 t('its own tests pass', async () => {
