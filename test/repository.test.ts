@@ -23,9 +23,13 @@ const sources = readSources(root, files);
 const product = [...sources.values()].filter(({ path }) => /^(core|runtime|plugins)\//.test(path));
 const core = product.filter(({ path }) => path.startsWith('core/'));
 
+type ExportTarget = string | { readonly [condition: string]: ExportTarget };
+const filesOf = (target: ExportTarget): string[] =>
+  typeof target === 'string' ? [target] : Object.values(target).flatMap(filesOf);
+
 interface PackageJson {
   readonly bin: Readonly<Record<string, string>>;
-  readonly exports: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
+  readonly exports: ExportTarget;
   readonly files: readonly string[];
   readonly scripts: Readonly<Record<string, string>>;
   readonly dependencies: Readonly<Record<string, string>>;
@@ -47,12 +51,7 @@ const PROJECTS = [
 const projectOf = (path: string) => PROJECTS.find((project) => path.startsWith(project));
 
 /** What package.json promises beside the compiled sources of the doors. */
-const doors = [
-  ...Object.values(packageJson.bin),
-  ...Object.values(packageJson.exports).flatMap((target) =>
-    typeof target === 'string' ? [target] : Object.values(target),
-  ),
-];
+const doors = [...Object.values(packageJson.bin), ...filesOf(packageJson.exports)];
 const doorSources = new Set(doors.filter((door) => /dist\/.*\.[jt]s$/.test(door)).map(sourceOfCompiled));
 const doorsAreComplete = [...doorSources].every((path) => sources.has(path));
 

@@ -37,8 +37,10 @@ interface Reflection {
 /** By name, the .d.ts file of each entry point. */
 export function entryPoints(): ReadonlyMap<string, string> {
   const { name, exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const entries = Object.entries<{ readonly types?: string }>(exports);
-  return new Map(entries.flatMap(([path, { types }]) => (types ? [[name + path.slice(1), join(ROOT, types)]] : [])));
+  const entries = Object.entries<{ readonly types?: { readonly default: string } }>(exports);
+  return new Map(
+    entries.flatMap(([path, { types }]) => (types ? [[name + path.slice(1), join(ROOT, types.default)]] : [])),
+  );
 }
 
 /** @param work  an empty directory */

@@ -22,6 +22,17 @@ console.log(await start({ config, log() {} }).then((runtime) => runtime.close().
 const HANDLER = `
 import { defineHandler } from 'threadkeeper/plugin';
 export default defineHandler({ name: 'own', create: () => ({ handle() {} }) });`;
+const COMMONJS_PROGRAM = `
+import { defineApp } from 'threadkeeper';
+import { connect } from 'threadkeeper/client';
+import tracing from 'threadkeeper/opentelemetry';
+import { fields, text } from 'threadkeeper/plugin';
+import { testTopology } from 'threadkeeper/testing';
+import { defineJob, type Runs, runsOf } from 'threadkeeper/workflow';
+const mail = defineJob({ name: 'mail', input: fields({ to: text() }), run: ({ data }) => data.to });
+const mails: Runs<{ to: string }, string> = runsOf(defineApp({ handlers: [mail] }), mail);
+const imported = [defineApp, connect, tracing, fields, testTopology, mails] as const;
+const isTyped: unknown extends (typeof imported)[number] ? false : true = true;`;
 
 t.before(() => {
   mkdirSync(join(project.path, 'node_modules'));
@@ -57,13 +68,32 @@ t('for an addon that loads only once, the error names threads: 0', async () => {
 });
 
 t('the CommonJS entry points give the same objects as the ES modules, or say what they need', async () => {
-  const doors = { index: '', client: '/client', plugin: '/plugin', testing: '/testing' };
+  const doors = {
+    index: '',
+    client: '/client',
+    plugin: '/plugin',
+    testing: '/testing',
+    workflow: '/workflow',
+    opentelemetry: '/opentelemetry',
+  };
   const compare = `Promise.all(Object.entries(${JSON.stringify(doors)}).map(async ([file, door]) => {
     const required = require('./node_modules/threadkeeper/dist/runtime/app/commonjs/' + file + '.cjs');
     return Object.entries(await import('threadkeeper' + door)).every(([name, value]) => required[name] === value);
   })).then(String, String).then(console.log)`;
   const isAble = Reflect.get(process.features, 'require_module') === true;
-  assert.match(await node('-e', compare), isAble ? 'true,true,true,true' : 'needs Node.js 20.19');
+  assert.match(await node('-e', compare), isAble ? 'true,true,true,true,true,true' : 'needs Node.js 20.19');
+});
+
+t('the plugin loader gets the ES module of the OpenTelemetry plugin, also where require cannot load one', async () => {
+  const flags = Reflect.get(process.features, 'require_module') ? ['--no-experimental-require-module'] : [];
+  assert.match(await node(...flags, '-p', "require.resolve('threadkeeper/opentelemetry')"), /opentelemetry\.js$/m);
+});
+
+t('a CommonJS project gets the types of every entry point with node16', async () => {
+  writeFileSync(join(project.path, 'typed.cts'), COMMONJS_PROGRAM);
+  const options = '--ignoreConfig --noEmit --strict --module node16 --target es2023 --types node'.split(' ');
+  const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
+  assert.is(await node(compiler, ...options, '--typeRoots', join(ROOT, 'node_modules/@types'), 'typed.cts'), '');
 });
 
 t('every Node.js finds the same module for an entry point', () => {

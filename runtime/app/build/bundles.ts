@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { writeCommonJsTypes } from './commonjs-types.ts';
 import { compact } from './compact.ts';
 import { toModuleFunction } from './module-function.ts';
 import { DIST, ORIGINALS, packLibrary, replace } from './pack-library.ts';
@@ -108,3 +109,4 @@ replace(
   compact(await textOf({ ...options, entryPoints: [resolve(HERE, './replica-starter.js')] })),
 );
 writeTracedFiles(library);
+writeCommonJsTypes();
