@@ -1,10 +1,13 @@
 /** Formats the times of runs. A job needs six, nearly all in the same second, and `Date` takes a microsecond for each. */
 
 let last = { second: Number.NaN, text: '' };
+/** A job that has waited has its start in one second, and its end in another. */
+let other = last;
 
 /** The same as `new Date(ms).toJSON()`. */
 export function timeText(ms: number): string {
   const second = Math.floor(ms / 1000);
+  if (second !== last.second) [last, other] = [other, last];
   if (second === last.second && Number.isInteger(ms))
     return `${last.text}${String(ms - 1000 * second).padStart(3, '0')}Z`;
   const text = new Date(ms).toJSON();
