@@ -10,6 +10,7 @@
 import { isoTime } from '../../kit/iso-time.ts';
 import type { Delivery } from '../contracts.ts';
 import type { LabelFilter } from '../labels/labels.ts';
+import type { StoreRecord } from '../state/record-format.ts';
 
 const REPLY_ID = 'decision:';
 /** How long a caller can still get the count. */
@@ -54,6 +55,18 @@ export function progressNote(name: string, partition: number, nowMs: number, tex
 
 export function countNotesOf(id: string) {
   return { from: progressNoteName(id, 'count/'), before: progressNoteName(id, 'count0'), limit: Infinity };
+}
+
+/** Why a topic can neither grow nor move during a decision: its offsets would no longer tell earlier runs from later ones. */
+export function unfinishedText(pipeline: string): string {
+  return `pipeline ${pipeline} has not finished the cancel or retry of a selection. Let it run until it has, and try again`;
+}
+
+/** Keeps the names of the open decisions while you read a state topic. */
+export function trackDecision(open: Set<string>, record: StoreRecord | null): void {
+  if (record?.type !== 'note' || !record.name.startsWith(DECISION_NOTES.from)) return;
+  if (record.text === null) open.delete(record.name);
+  else open.add(record.name);
 }
 
 /** Whether the key's tasks wait until the decision has reached the key. */

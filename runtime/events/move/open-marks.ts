@@ -1,5 +1,6 @@
 /**
- * Refuses to move a pipeline's state while a cancel or an erase covers events that the pipeline has not skipped yet (E110).
+ * Refuses to move a pipeline's state while a cancel or an erase covers events that the pipeline has not skipped yet (E110), or while a
+ * decision is open (E470).
  *
  * Their marks have offsets, which mean nothing on the other side, and a record's time is whatever its producer has set.
  * It reads the marks from the state topic, because the pipeline need not be running.
@@ -10,6 +11,7 @@ import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
 import { EraseMarks } from '../../../core/events/erase/erase-marks.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { CANCEL_NOTES, type CancelMark, CancelMarks } from '../../../core/events/scheduling/cancel-marks.ts';
+import { trackDecision, unfinishedText } from '../../../core/events/scheduling/decision.ts';
 import { readStoreEvent } from '../../../core/events/state/record-format.ts';
 import { erasedKeyHash } from '../shared/erased-key-hash.ts';
 import type { MoveSide } from './move-sides.ts';
@@ -26,6 +28,7 @@ export class OpenMarks {
   readonly #erases = new EraseMarks(erasedKeyHash);
   /** By the names of their notes. */
   readonly #cancels = new Map<string, CancelMark>();
+  readonly #decisions = new Set<string>();
   #readTo: readonly number[] = [];
 
   /** @param topic  any topic that moves; only a state topic has marks */
@@ -40,6 +43,7 @@ export class OpenMarks {
     if (!this.#topic.endsWith(STATE_SUFFIX)) return null;
     await this.#readMarks();
     const pipeline = this.#topic.slice(0, -STATE_SUFFIX.length);
+    if (this.#decisions.size > 0) return unfinishedText(pipeline);
     for (const topic of new Set(this.#all.map((mark) => mark.topic))) {
       const source = await sourceOf(topic);
       if (source !== undefined && (await this.#coverUnread(pipeline, topic, source)))
@@ -61,6 +65,7 @@ export class OpenMarks {
         for (const { record, offset, timeMs } of piece) {
           const note = readStoreEvent(eventOfRecord(record, { topic: this.#topic, partition, offset, timeMs }));
           if (note?.type !== 'note') continue;
+          trackDecision(this.#decisions, note);
           if (!note.name.startsWith(CANCEL_NOTES.from)) this.#erases.apply(note);
           else if (note.text === null) this.#cancels.delete(note.name);
           else this.#cancels.set(note.name, JSON.parse(note.text));

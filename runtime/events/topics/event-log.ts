@@ -44,7 +44,7 @@ import {
   markDeleted,
   TopicInUseError,
 } from './admin/topic-deletion.ts';
-import { catchUp, checkGrowth, groupsOf, growTopic, OperatorEntries } from './admin/topic-growth.ts';
+import { catchUp, checkGrowth, GrowthObstacles, groupsOf, growTopic } from './admin/topic-growth.ts';
 import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
@@ -566,7 +566,7 @@ export class EventLog implements EventLogAccess {
     const earlier = (await groupsOf(this.#znodes, name)).map((group) => this.#groupOf(group, open));
     const groups = [...new Set([...joined, ...earlier])];
     const { clock, log } = this.#options.seams;
-    const entries = new Map(groups.map((group) => [group, new OperatorEntries()]));
+    const entries = new Map(groups.map((group) => [group, new GrowthObstacles()]));
     // Before the pause, because a state topic may have millions of keys.
     await this.#readEntries(entries);
     for (const group of groups) await group.saveOffsets();
@@ -588,7 +588,7 @@ export class EventLog implements EventLogAccess {
     for (const group of this.#groupsOn(name)) group.onGrown();
   }
 
-  async #readEntries(entries: ReadonlyMap<ConsumerGroup, OperatorEntries>): Promise<void> {
+  async #readEntries(entries: ReadonlyMap<ConsumerGroup, GrowthObstacles>): Promise<void> {
     for (const [{ name, topic }, its] of entries) {
       const stateTopic = stateTopicOf(name);
       const state = stateTopic === topic ? null : await this.findTopic(stateTopic);

@@ -40,6 +40,9 @@ const REFUSALS: readonly Refusal[] = [
   { of: /^events grow/, says: /has moved to|events move/, when: ({ isMoving }) => isMoving },
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
+  // docs/jobs.md
+  { of: /^events (grow|move)/, says: /has not finished the cancel or retry of a selection/, when: always },
+
   // docs/growing.md
   {
     of: /^events move --all/,

@@ -7,7 +7,7 @@
  * Kafka clients are neither paused nor waited for. As in Kafka, a producer moves its keys when it next asks for metadata.
  * The alternative, groups that wait for old partitions, would tie independent partitions together: each fetch, commit and rebalance would
  * have to know the history of each key. Growing is rare; reading is not.
- * Refused: a topic whose operators have state, which is kept by partition and would stay behind.
+ * Refused: a topic whose operators have state, which is kept by partition and would stay behind, and one with an open decision (E470).
  * Lost: the order of a key across the change for groups that are created later or seek back, and the window
  * of deduplication (SPEC G23).
  */
@@ -15,6 +15,8 @@
 import { encodeOffset, parseGroup } from '../../../../core/events/groups/group-state.ts';
 import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import { trackDecision, unfinishedText } from '../../../../core/events/scheduling/decision.ts';
+import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
 import {
   GROUPS_PATH,
   groupOfZnode,
@@ -66,8 +68,9 @@ export async function groupsOf(znodes: EventZnodes, topic: string): Promise<read
   return groups;
 }
 
-/** The entries that a pipeline's operators have in its state topic. Each `read` continues where the last one has ended. */
-export class OperatorEntries {
+/** The operators' entries and the open decisions in a pipeline's state topic. Each `read` continues where the last one has ended. */
+export class GrowthObstacles {
+  readonly #decisions = new Set<string>();
   readonly #live = new Set<string | undefined>();
   readonly #next = new Map<number, number>();
 
@@ -75,6 +78,7 @@ export class OperatorEntries {
     for (const partition of state.partitions) {
       for await (const { events, next } of scanPartition(partition, signal, this.#next.get(partition.index))) {
         for (const { event } of events) {
+          trackDecision(this.#decisions, readStoreEvent(event));
           if (readStateEvent(event) === null) continue;
           if (event.data === undefined) this.#live.delete(event.partitionkey);
           else this.#live.add(event.partitionkey);
@@ -86,6 +90,7 @@ export class OperatorEntries {
 
   /** @throws TopicInUseError if there are any */
   checkNone({ topic, name }: ConsumerGroup): void {
+    if (this.#decisions.size > 0) throw new TopicInUseError(topic, `cannot grow: ${unfinishedText(name)}`);
     if (this.#live.size === 0) return;
     const why = `the operators of pipeline ${name} keep state by partition (entries: ${this.#live.size})`;
     throw new TopicInUseError(

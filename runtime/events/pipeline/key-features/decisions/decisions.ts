@@ -45,6 +45,8 @@ export class Decisions implements CommitPart {
   readonly #sweeps = new Map<string, Sweep>();
   /** They are being stored, and bar tasks already. */
   readonly #unstored = new Set<DecisionRequest>();
+  /** By id: `intake.loads` when this process began to commit the decision. */
+  readonly #madeAt = new Map<string, number>();
   /** The partitions for which the sweeps were started. */
   #assignment = '';
 
@@ -54,6 +56,17 @@ export class Decisions implements CommitPart {
       for (const sweep of this.#sweeps.values()) sweep.stop();
       options.intake.scheduler.onOffering = null;
     });
+  }
+
+  get isOpen(): boolean {
+    return this.#sweeps.size + this.#unstored.size > 0;
+  }
+
+  /** Why tasks wait, for `status`. */
+  get holdUp(): string | null {
+    const sweep = [...this.#sweeps.values()].find((one) => one.barsTasks);
+    if (sweep === undefined) return null;
+    return `the cancel of a selection ${sweep.isCaughtUp ? 'has not reached them yet' : 'waits for earlier events'}`;
   }
 
   /** Resolves once the decision is stored. It stores an id only once. */
@@ -71,6 +84,7 @@ export class Decisions implements CommitPart {
       await intake.store.mirror.whenReady(() => this.follow());
     } finally {
       this.#unstored.delete(request);
+      this.#madeAt.delete(request.id);
       this.#connect();
       if (!this.#sweeps.has(request.id)) tasks.startOver();
     }
@@ -95,6 +109,7 @@ export class Decisions implements CommitPart {
       ends,
       running,
     };
+    this.#madeAt.set(request.id, intake.loads);
     if (store.kind === 'durable') await store.topic.own.create();
     await this.#commit([{ type: 'note', partition: 0, name, text: JSON.stringify(decision), expiresMs: NEVER }]);
   }
@@ -130,6 +145,7 @@ export class Decisions implements CommitPart {
     for (const decision of added.sort((a, b) => a.atMs - b.atMs)) {
       const partitions = intake.partitions.filter((one) => !this.#isDone(decision, one));
       const sweep = new Sweep(decision, partitions, this.#options);
+      if (this.#madeAt.get(decision.id) === intake.loads) sweep.markFirst();
       this.#sweeps.set(decision.id, sweep);
       queueMicrotask(() => void this.#run(sweep));
     }
@@ -140,14 +156,13 @@ export class Decisions implements CommitPart {
   #connect(): void {
     const { intake, bars, signal } = this.#options;
     if (signal.aborted) return;
-    bars.awaitsDecision = this.#sweeps.size + this.#unstored.size === 0 ? null : (key) => this.#bars(key);
+    bars.awaitsDecision = this.isOpen ? (key) => this.#bars(key) : null;
     intake.scheduler.onOffering = this.#sweeps.size === 0 ? null : (delivery) => this.#onOffering(delivery);
   }
 
   #bars(key: string): boolean {
     for (const request of this.#unstored) if (barsTasksOf(request, key)) return true;
-    for (const sweep of this.#sweeps.values())
-      if (sweep.partitions.length > 0 && barsTasksOf(sweep.decision, key) && sweep.awaits(key)) return true;
+    for (const sweep of this.#sweeps.values()) if (sweep.barsTasks && sweep.awaits(key)) return true;
     return false;
   }
 
@@ -163,7 +178,7 @@ export class Decisions implements CommitPart {
   }
 
   #visit(sweep: Sweep, { key }: Delivery): void {
-    if (key !== null) this.#options.intake.store.mirror.attempt(() => sweep.visitEarly(key));
+    if (key !== null) sweep.onChanging(key);
   }
 
   onFinished({ key, replyId }: Delivery): void {

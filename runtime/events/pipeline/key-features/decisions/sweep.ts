@@ -11,7 +11,7 @@
 import type { Delivery } from '../../../../../core/events/contracts.ts';
 import { type StateView, viewedKey } from '../../../../../core/events/entries/state-view.ts';
 import { StoredEntries } from '../../../../../core/events/entries/stored-entries.ts';
-import { commandOf, type Decision, decisionIdIn } from '../../../../../core/events/scheduling/decision.ts';
+import { barsTasksOf, commandOf, type Decision, decisionIdIn } from '../../../../../core/events/scheduling/decision.ts';
 import { parseKeyRecord } from '../../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import { pageRange } from '../../../../../core/events/store/ordered-store.ts';
@@ -62,6 +62,8 @@ export class Sweep {
   readonly #open = new Set<string>();
   /** By partition: where it ended when the sweep caught up. */
   readonly #laterEnds = new Map<number, number>();
+  /** By partition: every event from this offset on has had its key visited first. Only a decision's first sweep knows that. */
+  readonly #watchedFrom = new Map<number, number>();
   #hasWarned = false;
 
   constructor(decision: Decision, partitions: readonly number[], options: SweepOptions) {
@@ -74,6 +76,17 @@ export class Sweep {
     return this.#stopping.signal;
   }
 
+  /** Whether the tasks of the keys that it `awaits` have to wait. */
+  get barsTasks(): boolean {
+    return this.partitions.length > 0 && !this.#hasVisitedAll && barsTasksOf(this.decision, this.decision.prefix);
+  }
+
+  /** The decision was just made here, so nobody has handled an event that this process has not read. */
+  markFirst(): void {
+    const { timers } = this.#options.intake.scheduler;
+    for (const partition of this.partitions) this.#watchedFrom.set(partition, timers.nextOf(partition));
+  }
+
   stop(): void {
     this.#stopping.abort();
   }
@@ -84,13 +97,22 @@ export class Sweep {
     if (this.partitions.length === 0) return;
     await this.#catchUp();
     while (!this.#hasVisitedAll) {
-      await this.#until(() => this.#open.size < OPEN_MAX && !isHeld());
+      await this.#until(() => this.#open.size < OPEN_MAX + intake.scheduler.counts.parked && !isHeld());
       await intake.store.mirror.whenReady(() => this.#visitPage());
       onChange();
       await seams.clock.wait(0, this.signal);
     }
     tasks.startOver();
+    this.#warnOfParked();
     await this.#until(() => this.#open.size === 0);
+  }
+
+  #warnOfParked(): void {
+    const { intake, seams } = this.#options;
+    const parked = intake.scheduler.parkedKeys.find(({ key }) => key !== null && this.#open.has(key));
+    if (parked === undefined) return;
+    const which = `parked keys, such as ${JSON.stringify(parked.key)}`;
+    seams.log.warn(`the ${this.decision.command} of a selection cannot finish until you release its ${which}`);
   }
 
   /** Whether it has yet to visit this key, if that is in one of its partitions. */
@@ -99,8 +121,14 @@ export class Sweep {
     return (this.#after === null || key > this.#after) && !this.#early.has(key);
   }
 
-  /** The key's events before the decision must be read. Call it inside a step of the store. */
-  visitEarly(key: string): void {
+  /** The key's events before the decision must be read. */
+  onChanging(key: string): void {
+    this.#options.intake.store.mirror.attempt(() => this.#visitEarly(key));
+    // The store was away.
+    if (this.awaits(key)) this.#watchedFrom.clear();
+  }
+
+  #visitEarly(key: string): void {
     if (!this.awaits(key)) return;
     this.#visit(key);
     this.#early.add(ownString(key));
@@ -144,10 +172,14 @@ export class Sweep {
     if (typeof conditions !== 'object') return null;
     const partition = this.partitionOf(key) ?? this.homeOf(key);
     const ends = { [partition]: this.decision.ends[partition] };
-    const readTo = this.#laterEnds.has(partition)
-      ? Math.max(this.#laterEnds.get(partition) ?? 0, intake.scheduler.timers.nextOf(partition))
-      : Number.MAX_SAFE_INTEGER;
+    const readTo = this.#readTo(partition);
     return commandOf(this.decision, { topic: intake.topic.name, partition, key }, { ...conditions, ends, readTo });
+  }
+
+  /** A start from before a growth or a move has another partition's offset. The lower this bound, the fewer of those look like later ones. */
+  #readTo(partition: number): number {
+    const end = this.#laterEnds.get(partition) ?? Number.MAX_SAFE_INTEGER;
+    return this.#watchedFrom.get(partition) ?? Math.max(end, this.#options.intake.scheduler.timers.nextOf(partition));
   }
 
   #askView(records: KeyStore, key: string, unhandled: readonly Delivery[]): unknown {
@@ -182,9 +214,11 @@ export class Sweep {
   }
 
   #visitPage(): void {
-    const { tasks, isHeld } = this.#options;
+    const { intake, tasks, isHeld } = this.#options;
     if (this.signal.aborted || isHeld()) return;
-    if (this.#after === null) for (const { key } of tasks.attempts.running) this.visitEarly(key);
+    // A parked key's start may be unhandled, so no label leads to it.
+    const first = this.#after === null ? [...tasks.attempts.running, ...intake.scheduler.parkedKeys] : [];
+    for (const { key } of first) if (key !== null) this.#visitEarly(key);
     const keys = this.#pageAfter(this.#after);
     for (const key of keys) {
       if (!this.#early.delete(key)) this.#visit(key);

@@ -14,6 +14,12 @@ const HELD_BY = {
   key: 'their keys have reached limits.perKey, or 100 calls',
 };
 
+interface SinkFacts {
+  readonly isPaused: boolean;
+  readonly requestProblem: string | null;
+  readonly decisionHoldUp: string | null;
+}
+
 /** The sums over this process's partitions. */
 export function taskCountsOf(intake: Pick<TaskIntake, 'store' | 'partitionOf'>): TaskCounts {
   const sum: TaskCounts = { open: 0, ended: 0, dead: 0 };
@@ -30,7 +36,7 @@ export function taskCountsOf(intake: Pick<TaskIntake, 'store' | 'partitionOf'>):
 export function taskStatusOf(
   { open, ended, requests: byPipeline = [] }: TaskCounts,
   tasks: Tasks | null,
-  { isPaused, requestProblem }: { readonly isPaused: boolean; readonly requestProblem: string | null },
+  sink: SinkFacts,
 ): { readonly tasks?: TasksStatus } {
   const requests = byPipeline.reduce((sum, [, count]) => sum + count, 0);
   if (tasks === null && open + ended + requests === 0) return {};
@@ -38,7 +44,7 @@ export function taskStatusOf(
     return { tasks: { running: 0, waiting: open + requests, ended, retried: 0, failed: 0, reason: UNDECLARED } };
   const { attempts, outcomes, eager } = tasks;
   const waiting = Math.max(0, open + eager.size - attempts.ownSize - outcomes.held);
-  const reason = requestProblem ?? (waiting === 0 ? null : reasonToWait(tasks, isPaused));
+  const reason = sink.requestProblem ?? (waiting === 0 ? null : reasonToWait(tasks, sink));
   return {
     tasks: {
       running: attempts.size,
@@ -54,13 +60,14 @@ export function taskStatusOf(
   };
 }
 
-function reasonToWait({ attempts, outcomes, queue, order, isPaused: arePaused }: Tasks, isPaused: boolean): string {
-  if (isPaused) return 'the pipeline is paused';
+function reasonToWait({ attempts, outcomes, queue, order, isPaused: arePaused }: Tasks, sink: SinkFacts): string {
+  if (sink.isPaused) return 'the pipeline is paused';
   if (arePaused) return 'its tasks are paused';
   if (attempts.suspects.reason !== null) return attempts.suspects.reason;
   if (order.problem !== null) return order.problem;
   if (attempts.gateProblem !== null) return attempts.gateProblem;
   if (attempts.diskProblem !== null) return attempts.diskProblem;
+  if (sink.decisionHoldUp !== null) return sink.decisionHoldUp;
   if (outcomes.isFull || outcomes.isBehind) return 'earlier outcomes are not committed yet';
   return queue.heldBy === null ? 'they wait for a retry, or for a task that they replace' : HELD_BY[queue.heldBy];
 }

@@ -1,6 +1,7 @@
 /** `events grow` for a topic at an external broker. It refuses if a pipeline would lose state, or the order of a backlog. */
 
 import { readStateEvent, stateTopicOf } from '../../../../../core/events/operators/state-log.ts';
+import { unfinishedText } from '../../../../../core/events/scheduling/decision.ts';
 import { replyTopicOf } from '../../../../../core/events/topics/names.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
@@ -40,7 +41,9 @@ export async function growExternalTopic(
   if (partitions === before) return;
   for (const { name, stages } of running.all()) {
     const intake = stages.sink?.sink.intake;
-    if (intake?.topic.name !== topic || (await intake.noticesGrowth())) continue;
+    if (intake?.topic.name !== topic) continue;
+    if (stages.sink?.sink.decisions?.isOpen) throw refusal(unfinishedText(name));
+    if (await intake.noticesGrowth()) continue;
     if (intake.settings.by === 'partition' && (await hasOperatorState(intake, services)))
       throw refusal(
         `the operators of pipeline ${name} keep state by partition; wait until they have none, or use a new pipeline on a new topic`,

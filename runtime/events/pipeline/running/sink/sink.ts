@@ -444,6 +444,7 @@ export class Sink implements IntakeReader {
       ...taskStatusOf(taskCountsOf(this.intake), this.tasks, {
         isPaused: this.isPaused,
         requestProblem: this.requests?.problem ?? null,
+        decisionHoldUp: this.decisions?.holdUp ?? null,
       }),
       ...(tenants && { tenants }),
       ...(readAheadProblem && { readAheadProblem }),

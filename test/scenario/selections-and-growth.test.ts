@@ -1,0 +1,91 @@
+/** A decision tells earlier jobs from later ones by their offsets, which a growth or a move mixes up (E470). */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { defineJob, type Runs, runsOf } from '../../plugins/workflow/index.ts';
+import { LogTopic } from '../../runtime/events/move/log-topic.ts';
+import { OpenMarks } from '../../runtime/events/move/open-marks.ts';
+import { eventually } from '../support/eventually.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('scenario/selections and growth', { timeoutMs: 120_000 });
+const UNFINISHED = /pipeline resize has not finished the cancel or retry of a selection/;
+const validate = (value: unknown) => (value === 'invalid' ? { issues: [{ message: 'invalid' }] } : { value });
+const input = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+const job = defineJob({ name: 'resize', input, run() {} });
+
+let runtime: Awaited<ReturnType<typeof start>>;
+let jobs: Runs;
+
+t.before.each(async () => {
+  runtime = await start({
+    log() {},
+    config: {
+      ensemble: { clientPort: 0, inMemory: true, replicas: 1 },
+      propagator: 'log',
+      topics: { resize: { partitions: 1 } },
+      pipelines: [{ name: 'resize', topic: 'resize', handler: { use: job, threads: 0, onPoison: 'park' } }],
+    },
+  });
+  jobs = runsOf(runtime, job);
+  await jobs.pause();
+});
+t.after.each(() => runtime.close());
+
+const fill = (prefix: string, length: number) =>
+  Promise.all(Array.from({ length }, (_, at) => jobs.start(null, { key: `${prefix}${at}` })));
+const grow = async () => await (await runtime.eventLog()).growTopic('resize', 8);
+
+async function moveRefusal(): Promise<string | null> {
+  const log = await runtime.eventLog();
+  const state = await log.findTopic('resize.state');
+  assert.ok(state);
+  const marks = new OpenMarks(state.name, new LogTopic(log, state), new AbortController().signal);
+  return await marks.refusal(() => undefined);
+}
+
+t('a cancel covers the jobs from before a growth, although later starts get the same offsets', async () => {
+  const old = await fill('old/', 20);
+  await grow();
+  await runtime.catchUp('resize');
+  await runtime.pipelines.pause('resize');
+  assert.is(await jobs.cancel({}), 20);
+  await fill('new/', 40);
+  for (const { key } of old) assert.is((await jobs.get(key))?.phase, 'cancelled');
+  await jobs.resume();
+  await eventually(async () => (await jobs.counts()).cancelled === 20, { withinMs: 30_000 });
+  await eventually(async () => (await jobs.counts()).done === 40, { withinMs: 30_000 });
+});
+
+t('an open decision shows in status, and its queue can neither grow nor move', async () => {
+  await fill('old/', 400);
+  await runtime.catchUp('resize');
+  await runtime.pipelines.pause('resize');
+  await jobs.cancel({});
+  await assert.rejects(grow(), UNFINISHED);
+  assert.match(String(await moveRefusal()), UNFINISHED);
+
+  const tasks = () => runtime.pipelines.status().pipelines[0]?.tasks;
+  const reasons = new Set<unknown>();
+  const resumed = jobs.resume();
+  for (; tasks()?.waiting; await nextTurn()) reasons.add(tasks()?.reason);
+  await resumed;
+  assert.match([...reasons].join(), /the cancel of a selection/);
+  await eventually(async () => (await moveRefusal()) === null, { withinMs: 30_000 });
+  await grow();
+});
+
+t('a parked key holds up no other job, and gets its cancel once it is released', async () => {
+  await fill('old/', 2);
+  await runtime.publish('resize', { type: 'start', partitionkey: 'parked', data: 'invalid' });
+  await jobs.start(null, { key: 'parked' });
+  await eventually(() => runtime.pipelines.status().pipelines[0]?.parkedKeys === 1);
+  assert.is(await jobs.cancel({ phase: 'delayed' }), 0);
+  const count = jobs.cancel({});
+  await eventually(async () => (await jobs.counts()).cancelled === 2, { withinMs: 30_000 });
+  await jobs.resume();
+  await runtime.pipelines.release({ pipeline: 'resize', by: 'dead-letter' });
+  assert.equal([await count, (await jobs.get('parked'))?.phase], [3, 'cancelled']);
+});
+
+t.run();
