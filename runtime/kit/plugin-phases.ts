@@ -3,11 +3,15 @@
  * a handler thread imports it, and while a start waits for it.
  */
 
-import { callSites } from './call-sites.ts';
+import { callSites, evaluatingModule } from './call-sites.ts';
+
+export type GetZnode = (znode: string | { readonly path: string }) => Promise<unknown>;
 
 interface PluginPhases {
   /** Set once a handler thread begins to import its handler. */
   handlerFile: 'importing' | 'imported' | null;
+  /** On a handler thread: the `get` of its handler's context, which works during the start. */
+  handlerGet?: GetZnode;
   /** The data directories whose start is in the hook `init` or `start`. */
   readonly starting: Set<string>;
 }
@@ -18,6 +22,11 @@ scope[PHASES] ??= { handlerFile: null, starting: new Set() };
 
 /** Global, because the user's code may import another instance of this library. */
 export const phases: PluginPhases = scope[PHASES];
+
+/** Whether a start may be waiting for the code that runs now. */
+export function mayHoldUpStart(): boolean {
+  return phases.starting.size > 0 || phases.handlerFile === 'importing';
+}
 
 export async function importingHandler<Exported>(load: () => Promise<Exported>): Promise<Exported> {
   phases.handlerFile = 'importing';
@@ -47,4 +56,10 @@ export async function isAwaitedByHook(): Promise<boolean> {
   // An async function that returns a promise needs one more microtask to listen to it.
   await Promise.resolve().then();
   return callSites().some((site) => site.getFunctionName() === awaitPluginHook.name);
+}
+
+/** The module whose top level awaits the caller, within the limits of `isAwaitedByHook`. */
+export async function awaitingModule(): Promise<string | undefined> {
+  await Promise.resolve().then();
+  return evaluatingModule(callSites());
 }

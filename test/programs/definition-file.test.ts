@@ -152,6 +152,37 @@ for (const [how, [imports, load]] of Object.entries({
     assert.equal([...new Set(said.split('\n'))].sort(), ['consumes', 'is a candidate', 'members 0,job']);
   });
 
+/** Writes one module with a job on threads and its app. The job returns `mode`. */
+function writeService(topLevel: string): void {
+  write(
+    'service.mjs',
+    `export const job = defineJob({ name: 'job', file, threads: 2, run: () => mode });
+    export const app = defineApp({ handlers: [job], config: { ensemble: { dataDir: 'service' } }, log() {} });
+    export const jobs = runsOf(app, job);
+    ${topLevel}`,
+  );
+}
+
+t('the module that threads import may await start and get, and make other calls without await', async () => {
+  writeService(`await app.start();
+    const found = await app.get('/mode');
+    const mode = app.status().then(() => found);
+    if (threadId === 0) await app.set('/mode', 'fast');`);
+  await run("import { app } from './service.mjs'; await app.stop();");
+  const said = await run(`import { app, jobs } from './service.mjs';
+    console.log(await jobs.result((await jobs.start()).key));
+    await app.stop();`);
+  assert.is(said, 'fast');
+});
+
+t('the start fails with the cause if that module awaits another call', async () => {
+  for (const call of ["app.set('/mode', 'slow')", 'jobs.start()', 'app.status()']) {
+    writeService(`const mode = await ${call};`);
+    const said = await run("console.log(await import('./service.mjs').catch(String));");
+    assert.match(said, /the top level of \S+service\.mjs awaits a call of the app.*isMainThread/);
+  }
+});
+
 t('a job in CommonJS requires its app in a cycle', async () => {
   const files = {
     'job.cjs': `const service = require('./app.cjs');

@@ -91,6 +91,17 @@ t('an old consumer finishes its running work, and the new one gets the rest', as
   assert.not.match(lines.join(), 'second subscriber');
 });
 
+t('only a second consumer in the same bundle is told to use share', async () => {
+  const [first, second] = [define(), define()];
+  await Promise.all([first.start(), second.start()]);
+  const consume = (app: App, group: string) => app.consume('orders', { group }, () => {}).subscribe();
+  for (const app of [first, second]) consume(app, 'bundles');
+  await logs('consumer bundles runs in two evaluations');
+  for (const app of [second, second]) consume(app, 'twice');
+  await logs('consumer twice of topic orders has a second subscriber');
+  assert.not.match(lines.join(), 'consumer bundles of topic orders has a second subscriber');
+});
+
 t('old code that subscribes again after a reload gets nothing', async () => {
   const [old, due] = [define(), new Subject<void>()];
   const failing = old.consume('orders', { group: 'books' }, () => Promise.reject(new Error('a bug')));

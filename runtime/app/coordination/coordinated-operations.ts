@@ -12,6 +12,7 @@ import { pipelineSeams, type Seams, systemTimer } from '../../events/shared/seam
 import { isReserved } from '../../events/shared/znodes.ts';
 import { createLog } from '../../kit/logger.ts';
 import { observeLater } from '../../kit/observe-later.ts';
+import type { GetZnode } from '../../kit/plugin-phases.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
@@ -36,10 +37,12 @@ export abstract class CoordinatedOperations extends Operations {
   /**
    * @internal Lets an app refuse a call that its start is waiting for.
    * @param _early  makes the call on a runtime that has only its ensemble yet
+   * @param _read  makes it on a thread that can only read znodes yet
    */
   protected guardCall<Result>(
     call: () => Promise<Result>,
     _early?: (runtime: CoordinatedOperations) => Promise<Result>,
+    _read?: (get: GetZnode) => Promise<Result>,
   ): Promise<Result> {
     return call();
   }
@@ -92,7 +95,10 @@ export abstract class CoordinatedOperations extends Operations {
   get<Value>(znode: ZnodeDefinition<unknown, Value>): Promise<Value>;
   get(path: string): Promise<string | null>;
   async get(znode: string | ZnodeDefinition): Promise<unknown> {
-    return await this.#withZnodes((znodes) => znodes.get(znode));
+    return await this.#withZnodes(
+      (znodes) => znodes.get(znode),
+      (get) => get(znode),
+    );
   }
 
   /**
@@ -188,9 +194,12 @@ export abstract class CoordinatedOperations extends Operations {
     return this.#deferred((one) => one.znodes.states(path));
   }
 
-  #withZnodes(act: (znodes: Coordinator['znodes']) => Promise<unknown>): Promise<unknown> {
+  #withZnodes(
+    act: (znodes: Coordinator['znodes']) => Promise<unknown>,
+    read?: (get: GetZnode) => Promise<unknown>,
+  ): Promise<unknown> {
     const on = async (runtime: CoordinatedOperations) => await act((await runtime.coordinator()).znodes);
-    return this.guardCall(() => on(this), on);
+    return this.guardCall(() => on(this), on, read);
   }
 
   #deferred<Item>(create: (coordinator: Coordinator) => Observable<Item>): Observable<Item> {

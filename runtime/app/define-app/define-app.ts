@@ -30,7 +30,7 @@ import { wallMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { FAKE_TIMERS, hasFakeTimers } from '../../kit/fake-timers.ts';
 import { createLog, type Log, type Logger, logTo } from '../../kit/logger.ts';
-import { phases } from '../../kit/plugin-phases.ts';
+import { type GetZnode, mayHoldUpStart, phases } from '../../kit/plugin-phases.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { AppConfiguration } from '../config/configuration.ts';
 import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
@@ -169,7 +169,7 @@ export class App extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    if (phases.starting.size === 0) return this.#publishes.publish(topic, events);
+    if (!mayHoldUpStart()) return this.#publishes.publish(topic, events);
     // A closure here would cost every publish an allocation.
     return this.guardCall(this.#publishes.publish.bind(this.#publishes, topic, events));
   }
@@ -199,7 +199,7 @@ export class App extends CoordinatedOperations {
     const name = `consumer ${options.group}`;
     return this.#subscriptions.own(name, (replaced) =>
       this.#consuming(`${name} of topic ${topicName(topic)}`, (runtime) =>
-        runtime.consumeUntil(replaced, topic, options, work),
+        runtime.consumeFor({ until: replaced, evaluation: this.#definition }, topic, options, work),
       ),
     );
   }
@@ -226,7 +226,9 @@ export class App extends CoordinatedOperations {
   protected override guardCall<Result>(
     call: () => Promise<Result>,
     early?: (runtime: Runtime) => Promise<Result>,
+    read?: (get: GetZnode) => Promise<Result>,
   ): Promise<Result> {
+    if (phases.handlerFile === 'importing') return this.#startHookCalls().makeInImport(call, read);
     return phases.starting.size === 0 ? call() : this.#startHookCalls().make(call, early);
   }
 
@@ -252,7 +254,7 @@ export class App extends CoordinatedOperations {
   ): Promise<ResultOf<Name>> {
     const perform = () => this.#with((runtime) => runtime.perform(name, params, signal));
     const { followsPublishes = false } = OPERATIONS[name];
-    if (phases.starting.size === 0) return followsPublishes ? this.#publishes.after(perform) : perform();
+    if (!mayHoldUpStart()) return followsPublishes ? this.#publishes.after(perform) : perform();
     return this.guardCall(followsPublishes ? () => this.#publishes.after(perform) : perform);
   }
 

@@ -69,6 +69,8 @@ export interface AppHost {
   readonly isRunning: boolean;
   /** The runtime whose start waits for a plugin's hook. */
   readonly runtimeInHook?: Runtime | undefined;
+  /** On a thread of the app: whether the app takes no calls yet. */
+  isParentStarting?(): Promise<boolean>;
   /** When a source file of the project was last written. Never rejects. */
   lastEditMs?(): Promise<number>;
   /** Starts if necessary. Resolves once this definition or a later one applies. */

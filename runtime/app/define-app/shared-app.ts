@@ -26,7 +26,7 @@ import { withAnySignal } from '../../kit/shared-abort.ts';
 import { rcFileIn } from '../config/find.ts';
 import { kindOfFile } from '../config/kind-of-file.ts';
 import { inspectConfig } from '../config/load.ts';
-import { JoinFolder } from '../join/join-folder.ts';
+import { connectTo, JoinFolder } from '../join/join-folder.ts';
 import { HELD_UP_MS, JoinedRuntime } from '../join/joined-runtime.ts';
 import { hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
 import { untilLoaded } from '../processes/until-loaded.ts';
@@ -97,9 +97,15 @@ function parentsApp(dataDir: string, { options }: Definition): AppHost | null {
   const { joinedAt, thread } = propertiesOf(getEnvironmentData(`threadkeeper.app ${dataDir}`));
   if (typeof joinedAt !== 'string' || thread === threadId) return null;
   const log = options.log ?? createLog('runtime');
-  const remote = new RemoteRuntime(linkToOwner(new JoinFolder(joinedAt), { ...options, dataDir, log }), log);
+  const folder = new JoinFolder(joinedAt);
+  const remote = new RemoteRuntime(linkToOwner(folder, { ...options, dataDir, log }), log);
   return {
     isRunning: false,
+    async isParentStarting() {
+      const owner = await connectTo(folder.ownerSocket);
+      if (typeof owner !== 'string') owner.destroy();
+      return owner === 'nobody';
+    },
     runtimeFor: async () => remote,
     start: async () => {},
     stop: () => Promise.reject(new Error('only the thread that has started the app can stop it')),

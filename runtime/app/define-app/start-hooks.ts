@@ -1,10 +1,12 @@
 /**
  * Calls of an app while its start is in a plugin's hook. Calls wait for the start, so one that the hook awaits would never end. It is
  * served by the runtime that is starting, or refused. All other calls wait as usual.
+ *
+ * The same goes for a module's top level on a handler thread, because the start waits for that import too.
  */
 
 import type { Log } from '../../kit/logger.ts';
-import { isAwaitedByHook } from '../../kit/plugin-phases.ts';
+import { awaitingModule, type GetZnode, isAwaitedByHook, phases } from '../../kit/plugin-phases.ts';
 import type { Runtime } from '../runtime.ts';
 import type { AppHost } from './definition.ts';
 
@@ -27,6 +29,19 @@ export class StartHookCalls {
     if (runtime === undefined) return await call();
     if (early !== undefined) return await early(runtime);
     throw new Error(`this call waits for the app's start, which waits for the hooks init and start. ${FIX}`);
+  }
+
+  /** While a handler thread imports its file. @param read  for a call that only reads a znode */
+  async makeInImport<Result>(call: () => Promise<Result>, read?: (get: GetZnode) => Promise<Result>): Promise<Result> {
+    const module = await awaitingModule();
+    const holdsUpStart = module !== undefined && (await (await this.#host()).isParentStarting?.());
+    if (!holdsUpStart) return await call();
+    if (read !== undefined && phases.handlerGet !== undefined) return await read(phases.handlerGet);
+    const fix =
+      "Only start and get work there. Put other calls under if (isMainThread), or into your program's main file";
+    throw new Error(
+      `the top level of ${module} awaits a call of the app, whose start waits until a worker thread has imported it. ${fix}`,
+    );
   }
 
   /** A hook may wait for a call in a way that we cannot see, as with `firstValueFrom`. Or it is just slow. */

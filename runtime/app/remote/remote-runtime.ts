@@ -28,7 +28,7 @@ import { TransientSet } from '../../../core/kit/transient-map.ts';
 import type { ObservableClient } from '../../client/observable-client.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { systemClock } from '../../events/shared/seams.ts';
-import { consume } from '../../events/topics/consume/consume.ts';
+import { type ConsumeHost, consume } from '../../events/topics/consume/consume.ts';
 import { type DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
 import {
   type ConsumeBatch,
@@ -240,19 +240,19 @@ export class RemoteRuntime extends CoordinatedOperations {
     options: ConsumeOptions<Batch>,
     work: ConsumeWork<Topic, Batch, Result>,
   ): Observable<ConsumeResult<Result>> {
-    return this.consumeUntil(undefined, topic, options, work);
+    return this.consumeFor({}, topic, options, work);
   }
 
   /** @internal */
-  consumeUntil<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined>(
-    until: AbortSignal | undefined,
+  consumeFor<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined>(
+    caller: Pick<ConsumeHost, 'until' | 'evaluation'>,
     topic: Topic,
     options: ConsumeOptions<Batch>,
     work: ConsumeWork<Topic, Batch, Result>,
   ): Observable<ConsumeResult<Result>> {
     const join = (name: string, given: ConsumerOptions) => this.#joinGroup(name, given);
     return consume(
-      { consumers: this.consumers, clock: systemClock, join, warn: this.#warn, until },
+      { consumers: this.consumers, clock: systemClock, join, warn: this.#warn, ...caller },
       topic,
       options,
       work,

@@ -47,6 +47,8 @@ export interface ConsumeHost {
   readonly warn: (text: string, stack?: string) => void;
   /** Ends its subscriptions as a stop does: they complete after their running work. */
   readonly until?: AbortSignal | undefined;
+  /** Differs between the bundles of an app, which cannot share an observable. */
+  readonly evaluation?: object;
 }
 
 interface Plan {
@@ -143,9 +145,10 @@ class Membership implements OpenConsumer {
     // Wait a turn, for two reasons. An RxJS operator may subscribe again just before it unsubscribes. And with an event that keeps
     // failing, `retry()` would otherwise block the thread.
     await nextTurn();
-    const { warn } = this.#host;
+    const { warn, evaluation } = this.#host;
     const earlier = others.filter((other) => other.#leaving.signal.aborted);
-    if (earlier.length < others.length && !this.#leaving.signal.aborted)
+    const isSecond = others.some((other) => !earlier.includes(other) && other.#host.evaluation === evaluation);
+    if (isSecond && !this.#leaving.signal.aborted)
       warn('has a second subscriber, and each gets only a part of the results: use share() to give all to both');
     const stall = setTimeout(warn, STALL_MS, 'waits for the running work of its last subscription').unref();
     await Promise.race([Promise.all(earlier.map((other) => other.#ended)), untilAborted(this.#leaving.signal)]);

@@ -22,6 +22,7 @@ import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { watchGarbage } from '../../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../../kit/large-garbage.ts';
 import { periodicChecks } from '../../../../kit/periodic-checks.ts';
+import { type GetZnode, phases } from '../../../../kit/plugin-phases.ts';
 import { sharedAbort } from '../../../../kit/shared-abort.ts';
 import { threadBudget } from '../../../../kit/thread-memory.ts';
 import type { EnterContexts } from '../../../shared/attempt.ts';
@@ -178,12 +179,6 @@ function trimCaches(outbox: Outbox): void {
 
 async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {
   const { source, name, options, pipeline, pipelineNames, isShared, topic, directory } = origin;
-  const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
-  await loader.loadSource(name, source);
-  loader.hooks.seal();
-  const recipe = loader.hooks.handler.recipeOf(name);
-  if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
-  const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
   // A pool thread is ended from outside: this signal is never aborted.
   const { signal } = sharedAbort();
   const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
@@ -192,6 +187,13 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   );
   const watches = new HandlerWatches(relayed.watch, { ...context, ...relayed });
   const { get } = watches;
+  phases.handlerGet = get as GetZnode;
+  const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
+  await loader.loadSource(name, source);
+  loader.hooks.seal();
+  const recipe = loader.hooks.handler.recipeOf(name);
+  if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
+  const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
   const own = { ...context, pipelineNames, isShared, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
   return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
