@@ -7,35 +7,11 @@ import { Icon, type IconName } from './icons.js';
 import { KeyLink } from './key-search.js';
 import { type FoldedSteps, useFolds } from './run-folds.js';
 import { PhaseBadge } from './run-phases.js';
+import type { Progress, Step } from './run-step.js';
 import { EndSleep, type RunAddress, SendEvent, StartNow } from './run-waits.js';
 import { Badge, countText, distanceText, durationText, Excerpt, Facts, Text, type Tone, When } from './widgets.js';
 
 const EVENTS_SHOWN = 20;
-
-interface Progress {
-  readonly status: string;
-  readonly attempts?: number;
-  readonly error?: unknown;
-  readonly stack?: string;
-  readonly dueAtMs?: number;
-  readonly endedAtMs?: number;
-}
-
-export interface Step extends Progress {
-  readonly kind?: string;
-  readonly name: string;
-  readonly nth?: number;
-  readonly startedAtMs: number;
-  readonly match?: object;
-  readonly result?: unknown;
-  readonly code?: unknown;
-  readonly cause?: unknown;
-  readonly undo?: Progress;
-  readonly isReset?: true;
-  readonly isHeld?: true;
-  readonly hasLost?: true;
-  readonly child?: { readonly topic: string; readonly key?: string };
-}
 
 interface RunState extends Progress {
   readonly workflow: string;

@@ -2,7 +2,8 @@
 
 import type { JSX } from 'preact';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
-import { isRun, isStep, markOf, messageOf, progressOf, type Step, UNDOS } from './key-run.js';
+import { isRun, isStep, markOf, messageOf, progressOf, UNDOS } from './key-run.js';
+import type { Step } from './run-step.js';
 import { countText } from './widgets.js';
 
 const CHANGES_SHOWN = 8;

@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Step } from './key-run.js';
+import type { Step } from './run-step.js';
 import { countText } from './widgets.js';
 
 /** How many steps of each kind are shown at first. */
