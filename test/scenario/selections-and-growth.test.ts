@@ -46,7 +46,10 @@ async function moveRefusal(): Promise<string | null> {
 
 t('a cancel covers the jobs from before a growth, although later starts get the same offsets', async () => {
   const old = await fill('old/', 20);
+  await runtime.catchUp('resize');
   await grow();
+  // A key's record moves with its next event.
+  for (const { key } of old) await jobs.start(null, { key, ifOpen: 'ignore' });
   await runtime.catchUp('resize');
   await runtime.pipelines.pause('resize');
   assert.is(await jobs.cancel({}), 20);
