@@ -157,7 +157,10 @@ function writeService(topLevel: string): void {
   write(
     'service.mjs',
     `export const job = defineJob({ name: 'job', file, threads: 2, run: () => mode });
-    export const app = defineApp({ handlers: [job], config: { ensemble: { dataDir: 'service' } }, log() {} });
+    let onError;
+    const logged = new Promise((resolve) => (onError = resolve));
+    const config = { ensemble: { dataDir: 'service' } };
+    export const app = defineApp({ handlers: [job], config, log: (level, text) => level === 'error' && onError(text) });
     export const jobs = runsOf(app, job);
     ${topLevel}`,
   );
@@ -175,10 +178,12 @@ t('the module that threads import may await start and get, and make other calls 
   assert.is(said, 'fast');
 });
 
-t('the start fails with the cause if that module awaits another call', async () => {
+t('the log names the cause at once if that module awaits another call', async () => {
   for (const call of ["app.set('/mode', 'slow')", 'jobs.start()', 'app.status()']) {
-    writeService(`const mode = await ${call};`);
-    const said = await run("console.log(await import('./service.mjs').catch(String));");
+    writeService(`const mode = await Promise.race([${call}, logged]);`);
+    const said = await run(`import { app, jobs } from './service.mjs';
+      console.log(await jobs.result((await jobs.start()).key));
+      await app.stop();`);
     assert.match(said, /the top level of \S+service\.mjs awaits a call of the app.*isMainThread/);
   }
 });

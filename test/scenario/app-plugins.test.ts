@@ -223,29 +223,36 @@ function hooked(hook: 'init' | 'start', act: () => Promise<void> | void): Plugin
 
 const mail = defineJob({ name: 'mail', run: () => 'sent' });
 
-t('the hooks init and start can await get and set, and their other calls are refused or follow the start', async () => {
-  const seen: unknown[] = [];
-  let later: Promise<unknown> | undefined;
-  const init = hooked('init', async () => void (await app.set('/mode', 'fast')));
-  const start = hooked('start', async () => {
-    later = runsOf(app, mail).start(null, { key: 'later' });
-    seen.push(...(await Promise.all([app.get('/mode'), app.get('/none')])));
-    for (const call of [
-      () => app.start(),
-      () => app.status(),
-      () => app.lock('/lock', () => {}),
-      () => app.request('mail', { type: 'start' }),
-      () => runsOf(app, mail).start(null, { key: 'refused' }),
-      () => runsOf(app, mail).get('later'),
-    ])
-      assert.match(String(await call().catch(String)), "this call waits for the app's start");
-  });
-  const app: App = define({ handlers: [mail], plugins: [init, start] });
-  await app.start();
-  await later;
-  const mails = runsOf(app, mail);
-  assert.equal([seen, await mails.result('later'), await mails.get('refused')], [['fast', null], 'sent', undefined]);
-});
+t(
+  'the hooks init and start can await get and set, and their other calls follow the start, with an error if awaited',
+  async () => {
+    const seen: unknown[] = [];
+    let later: Promise<unknown> | undefined;
+    const init = hooked('init', async () => void (await app.set('/mode', 'fast')));
+    const start = hooked('start', async () => {
+      later = runsOf(app, mail).start(null, { key: 'later' });
+      seen.push(...(await Promise.all([app.get('/mode'), app.get('/none')])));
+      for (const call of [
+        () => app.start(),
+        () => app.status(),
+        () => app.lock('/lock', () => {}),
+        () => app.request('mail', { type: 'start', partitionkey: 'asked' }),
+        () => runsOf(app, mail).start(null, { key: 'raced' }),
+        () => runsOf(app, mail).get('later'),
+      ]) {
+        lines.length = 0;
+        const logged = eventually(() => lines.some((line) => line.startsWith('a hook awaits a call of the app')));
+        assert.is(await Promise.race([call(), logged]), true);
+      }
+    });
+    const app: App = define({ handlers: [mail], plugins: [init, start] });
+    await app.start();
+    await later;
+    const mails = runsOf(app, mail);
+    assert.equal([seen, await mails.result('later')], [['fast', null], 'sent']);
+    await eventually(async () => (await mails.get('raced'))?.phase === 'done');
+  },
+);
 
 t('the log names the cause while a start hook waits for a subscription of its app', async () => {
   const start = hooked('start', async () => {

@@ -1,6 +1,7 @@
 /**
- * Calls of an app while its start is in a plugin's hook. Calls wait for the start, so one that the hook awaits would never end. It is
- * served by the runtime that is starting, or refused. All other calls wait as usual.
+ * Calls of an app while its start is in a plugin's hook. Calls wait for the start, so one that the hook awaits would never end. The
+ * runtime that is starting serves it, if it can. Otherwise the log names the cause at once. We don't refuse the call, because the hook
+ * may be racing it against a timer, which looks the same.
  *
  * The same goes for a module's top level on a handler thread, because the start waits for that import too.
  */
@@ -28,7 +29,8 @@ export class StartHookCalls {
     const runtime = (await isAwaitedByHook()) ? (await this.#host()).runtimeInHook : undefined;
     if (runtime === undefined) return await call();
     if (early !== undefined) return await early(runtime);
-    throw new Error(`this call waits for the app's start, which waits for the hooks init and start. ${FIX}`);
+    this.#log('error', `a hook awaits a call of the app, whose start waits for the hooks init and start. ${FIX}`);
+    return await call();
   }
 
   /** While a handler thread imports its file. @param read  for a call that only reads a znode */
@@ -39,9 +41,11 @@ export class StartHookCalls {
     if (read !== undefined && phases.handlerGet !== undefined) return await read(phases.handlerGet);
     const fix =
       "Only start and get work there. Put other calls under if (isMainThread), or into your program's main file";
-    throw new Error(
+    this.#log(
+      'error',
       `the top level of ${module} awaits a call of the app, whose start waits until a worker thread has imported it. ${fix}`,
     );
+    return await call();
   }
 
   /** A hook may wait for a call in a way that we cannot see, as with `firstValueFrom`. Or it is just slow. */
