@@ -32,7 +32,7 @@ const LIBRARIES: Readonly<Record<string, string>> = {
 
 const MODULES = existsSync(FOLDER) ? readdirSync(FOLDER).filter((name) => name.endsWith('.js')) : [];
 /** The key's screen, the list of runs and the configuration load when they are opened. */
-const LATER = /^(key(?!-search)|runs\.|run-(actions|changes|waits)|config\.)/;
+const LATER = /^(key(?!-search)|runs\.|run-(actions|changes|folds|start|step|waits)|config\.)/;
 const FIRST_MODULES = MODULES.filter((name) => !LATER.test(name));
 
 /** The page's URLs are relative, so a proxy's prefix must end with a slash. Only the browser knows whether it does. */
