@@ -46,11 +46,11 @@ async function doctor(ensemble: object = {}) {
   return await shop.type('doctor', shop.at('doctor.json'));
 }
 
-/** `doctor` must foresee the refusal. */
-async function startSays(advice: RegExp): Promise<void> {
+/** `doctor` must foresee the refusal. It passes only beside a running process. */
+async function startSays(advice: RegExp, { doctorExitCode = 1 } = {}): Promise<void> {
   const { exitCode, stdout } = await doctor();
   assert.match(stdout, advice);
-  assert.is(exitCode, 1);
+  assert.is(exitCode, doctorExitCode);
   await assert.rejects(() => shop.start(), advice);
 }
 
@@ -370,7 +370,7 @@ remedy('a directory in use: end its process; verify a backup meanwhile', ONE, as
     shop.at('data'),
   ]);
   try {
-    await startSays(new RegExp(`in use by process ${other.pid}`));
+    await startSays(new RegExp(`in use by process ${other.pid}`), { doctorExitCode: 0 });
     assert.match((await shop.verify()).stderr, 'verify a backup of it');
     assert.is(
       (await shop.type('backup', shop.at('nightly'), '--client-port', String(other.clientPorts[0]))).exitCode,
