@@ -10,6 +10,7 @@
  * Each other attempt gets a span with its error, which is active in your code: `job NAME`, `consume TOPIC`, or the name of a step.
  */
 
+import { createRequire } from 'node:module';
 import type * as Api from '@opentelemetry/api';
 import {
   type AttemptInfo,
@@ -33,11 +34,10 @@ export default definePlugin({
   apply({ hooks }) {
     let telemetry: Telemetry | null = null;
     const module = (): string => new URL('./opentelemetry-context.js', import.meta.url).href;
-    const load = async (): Promise<void> => {
+    hooks.init.tap(async () => {
       const api = await loadApi();
       telemetry ??= new Telemetry(api);
-    };
-    hooks.init.tap(load);
+    });
     hooks.generated.tap((events, info) => telemetry?.send(events, info) ?? events);
     hooks.publishing.tap((event, topic) => telemetry?.publish(event, topic) ?? event);
     hooks.handling.tap((events, info) => telemetry?.begin(events, info));
@@ -52,8 +52,8 @@ export default definePlugin({
     hooks.attempting.tap((attempt, event) => telemetry?.beginAttempt(attempt, event));
     hooks.attempted.tap((attempt, event) => telemetry?.endAttempt(attempt, event));
     hooks.attemptContext.tap(() => {
-      // A process that only consumes calls no `init`. Its first attempt waits for the module, which imports the same package later.
-      load().catch(() => {}); // the module fails too, and that is logged
+      // A process that only consumes calls no `init`, and an import could finish after its first attempt has begun.
+      telemetry ??= requireTelemetry();
       return { module: module(), valueFor: (attempt, thread) => telemetry?.carryAttempt(attempt, thread) };
     });
   },
@@ -64,6 +64,14 @@ async function loadApi(): Promise<typeof Api> {
     return await import('@opentelemetry/api');
   } catch (cause) {
     throw new Error(`the package ${API} is missing: npm install ${API}@1`, { cause });
+  }
+}
+
+function requireTelemetry(): Telemetry | null {
+  try {
+    return new Telemetry(createRequire(import.meta.url)(API));
+  } catch {
+    return null; // the context's module fails too, and that is logged
   }
 }
 
