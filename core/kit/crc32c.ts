@@ -11,7 +11,7 @@ import { FOLD_BYTES_MAX, FOLD_STEP, FOLDED_BYTES, startFolding } from './crc32c-
 const TABLES = crcTables(0x82f63b78);
 /** Below this, copying the bytes to where WebAssembly sees them costs more than it saves. */
 const WORTH_FOLDING = 512;
-/** Undefined until the first long input, because WebAssembly takes memory. Null where there is none. */
+/** Undefined until the first long input, because WebAssembly takes memory. Null without WebAssembly. */
 let fold: ReturnType<typeof startFolding> | undefined;
 
 export function crc32c(bytes: Uint8Array, start: number, end: number): number {

@@ -1,4 +1,4 @@
-/** Who has an app's `leader`, `members` and `consume` after a hot reload, in a second bundle, and beside an older version. */
+/** Which code has an app's `leader`, `members` and `consume` after a hot reload, in a second bundle, and beside an older version. */
 
 import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -91,7 +91,7 @@ t('an old consumer finishes its running work, and the new one gets the rest', as
   assert.not.match(lines.join(), 'second subscriber');
 });
 
-t('only a second consumer in the same bundle is told to use share', async () => {
+t('only a second consumer in the same bundle gets the advice to use share', async () => {
   const [first, second] = [define(), define()];
   await Promise.all([first.start(), second.start()]);
   const consume = (app: App, group: string) => app.consume('orders', { group }, () => {}).subscribe();

@@ -84,7 +84,7 @@ const options = fields({
   table: checked(text('outbox'), (table) =>
     TABLE_NAME.test(table) ? null : 'a table name of letters, digits and _, which may be in quotes',
   ),
-  /** The column that marks a row as sent, in a table that keeps its rows. `null`: there is none, whatever the names suggest. */
+  /** The column that marks a row as sent, in a table that keeps its rows. `null`: no such column, whatever the names suggest. */
   sentColumn: columnName,
   /** Milliseconds between two reads of an empty table. */
   everyMs: number({ min: 1, max: 2 ** 31 - 1, otherwise: 250 }),

@@ -80,7 +80,7 @@ export class TopicLog implements Propagator {
   readonly #looksForRepetitions: boolean;
   #partitioner: Partitioner;
   /** By partition, from its first use. */
-  readonly #repetitions: DuplicateFilter[] = [];
+  readonly #duplicates: DuplicateFilter[] = [];
   /** Calls that wait for the end of a pause, in order; null: there is no pause. */
   #paused: (() => void)[] | null = null;
   #writes = 0;
@@ -302,7 +302,7 @@ export class TopicLog implements Propagator {
     if (failure === null) {
       this.#published += events.length;
       admission?.fate.settle();
-    } else if (admission !== undefined) this.#repetitionsOf(partition).withdraw(admission, failure);
+    } else if (admission !== undefined) this.#duplicatesOf(partition).withdraw(admission, failure);
   }
 
   /**
@@ -314,7 +314,7 @@ export class TopicLog implements Propagator {
   ): { readonly shares: readonly Share[]; readonly pending: readonly Promise<void>[] } {
     if (!this.#looksForRepetitions) return { shares: routed, pending: [] };
     const admitted = routed.map((share) => {
-      const admission = this.#repetitionsOf(share.partition).admit(share.events, by);
+      const admission = this.#duplicatesOf(share.partition).admit(share.events, by);
       this.#repeated += share.events.length - admission.fresh.length;
       return { admission, ...share, events: admission.fresh };
     });
@@ -325,7 +325,7 @@ export class TopicLog implements Propagator {
   }
 
   #windowsReady(shares: readonly Share[]): Promise<unknown> {
-    return Promise.all(shares.map(({ partition }) => this.#repetitionsOf(partition).windowReady()));
+    return Promise.all(shares.map(({ partition }) => this.#duplicatesOf(partition).windowReady()));
   }
 
   /**
@@ -336,17 +336,17 @@ export class TopicLog implements Propagator {
     if (!this.#looksForRepetitions) return routed;
     await this.#windowsReady(routed);
     for (;;) {
-      const pending = routed.flatMap(({ partition, events }) => this.#repetitionsOf(partition).pendingOf(events));
+      const pending = routed.flatMap(({ partition, events }) => this.#duplicatesOf(partition).pendingOf(events));
       // Synchronous with the check, so that no other call can begin with the same event in between.
       if (pending.length === 0) return this.#admit(routed, 'transaction').shares;
       await Promise.allSettled(pending);
     }
   }
 
-  #repetitionsOf(partition: Partition): DuplicateFilter {
+  #duplicatesOf(partition: Partition): DuplicateFilter {
     const { settings, clock } = this.#options;
-    const filter = this.#repetitions[partition.index] ?? new DuplicateFilter(partition, settings, clock);
-    this.#repetitions[partition.index] = filter;
+    const filter = this.#duplicates[partition.index] ?? new DuplicateFilter(partition, settings, clock);
+    this.#duplicates[partition.index] = filter;
     return filter;
   }
 

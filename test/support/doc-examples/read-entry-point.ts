@@ -11,6 +11,8 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 export interface DoorMember {
+  /** Such a method is not in the manual, so it needs no example. */
+  readonly isInternal?: boolean;
   /** Path of the source from the project's root. */
   readonly file: string;
   /** `connect`, `Client.create`. */
@@ -70,6 +72,7 @@ function membersOf(root: string, source: Source, name: string): readonly DoorMem
     file,
     name: `${name}.${match[1]}`,
     examples: examplesAbove(source, opening.index + match.index),
+    isInternal: /@internal.*\*\/\n$/.test(body.slice(0, match.index)),
   }));
   const ofItself = examplesAbove(source, opening.index);
   const itself = ofItself.length === 0 ? [] : [{ file, name, examples: ofItself }];

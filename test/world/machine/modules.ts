@@ -53,7 +53,7 @@ export function loaderOf({ globals, replaced, loading }: Surroundings): (name: s
       await (loaded.has(target) ? null : loading());
       return load(target);
     };
-    // No import is deferred, so each module runs on its own thread, whoever first reads its exports.
+    // No import is deferred, so each module runs on its own thread, and not where its exports are first read.
     return compile(name, globals)(globals)(require, importLater, { url }, require);
   };
   const load = (given: string): unknown => {
