@@ -36,7 +36,9 @@ export function doorExamples({ name, path, documents }: Door, stage: Stage): voi
   t('every public function has an example', () => {
     assert.ok(members.length > 0, `${path} shows no function of ${documents.join(' or ')}`);
     assert.equal(
-      members.filter(({ examples, isInternal }) => examples.length === 0 && !isInternal).map((member) => `${member.file}: ${member.name}`),
+      members
+        .filter(({ examples, isInternal }) => examples.length === 0 && !isInternal)
+        .map((member) => `${member.file}: ${member.name}`),
       [],
     );
   });

@@ -20,6 +20,8 @@ interface Descriptor {
   readonly node: Node;
   readonly path: string;
   position: number;
+  /** Each write goes to the file's end, also after a truncation. */
+  readonly appends: boolean;
 }
 
 interface WriteOptions {
@@ -146,7 +148,7 @@ class Calls {
     if (isNew) node.birthtimeMs = node.mtimeMs = this.#parts.thread.now();
     const fd = ++this.#descriptors;
     this.#disk.use(node, 1);
-    this.#open.set(fd, { node, path, position: bits & O_APPEND ? this.#sizeOf(node) : 0 });
+    this.#open.set(fd, { node, path, position: 0, appends: (bits & O_APPEND) !== 0 });
     if (bits & O_TRUNC && !isNew) this.ftruncate(fd);
     return fd;
   }
@@ -168,6 +170,7 @@ class Calls {
   write(fd: number, source: Uint8Array, offset = 0, length = source.length - offset, position?: number | null): number {
     const [descriptor, file] = [this.#descriptor(fd), this.#file(fd)];
     const bytes = source.subarray(offset, offset + length);
+    if (descriptor.appends) descriptor.position = this.#sizeOf(file);
     const count = this.#step().write(file, descriptor.path, position ?? descriptor.position, bytes);
     if (typeof position !== 'number') descriptor.position += count;
     file.mtimeMs = this.#parts.thread.now();
