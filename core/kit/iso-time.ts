@@ -8,8 +8,16 @@ const DAYS_OF_400_YEARS = 146_097;
 const OLDEST_MS = Date.parse('0000-01-01T00:00:00Z');
 const NEWEST_MS = Date.parse('9999-12-31T23:59:59.999Z');
 
+/** A burst asks for the same time again and again. */
+let last = { timeMs: Number.NaN, text: '' };
+
 /** Times outside the years 0 to 9999 are clamped. */
 export function isoTime(timeMs: number): string {
+  if (timeMs !== last.timeMs) last = { timeMs, text: textOf(timeMs) };
+  return last.text;
+}
+
+function textOf(timeMs: number): string {
   const ms = Math.min(Math.max(Math.floor(timeMs), OLDEST_MS), NEWEST_MS);
   const days = Math.floor(ms / DAY_MS);
   const rest = ms - days * DAY_MS;

@@ -16,6 +16,11 @@ const SMALL_BYTES = 32 << 10;
  */
 export function moveLargeValues(record: JobRecord, before: Loaded): Record<string, Value | null> {
   if (before.oldEntries === undefined && isInline(before.record) && isSmall(record, before.record)) return {};
+  return moveValues(record, before);
+}
+
+/** A function of its own, because its closures would make every small job allocate. */
+function moveValues(record: JobRecord, before: Loaded): Record<string, Value | null> {
   // A job that was just converted has stored none of its values in this form.
   const stored = before.oldEntries === undefined ? valuesIn(before.record) : [];
   const entries: Record<string, Value | null> = { ...before.oldEntries };
@@ -37,8 +42,9 @@ export function moveLargeValues(record: JobRecord, before: Loaded): Record<strin
   moveData('next', next);
   if (job?.result) job.result = move('result', job.result);
   if (job?.checkpoint) job.checkpoint = move('checkpoint', job.checkpoint);
-  const needed = valuesIn(record).map(({ entry }) => entry);
-  for (const { entry } of stored) if (entry !== undefined && !needed.includes(entry)) entries[entry] = null;
+  const needed = valuesIn(record).map((value) => value?.entry);
+  for (const entry of stored.map((value) => value?.entry))
+    if (entry !== undefined && !needed.includes(entry)) entries[entry] = null;
   return entries;
 }
 
@@ -61,14 +67,14 @@ function fits(given: Value | undefined, stored: Value | undefined): boolean {
 /** Estimates the memory of a call. Parsed JSON takes about three times its text, and an attempt has a copy of each value. */
 export function heapBytesOf(record: StoredRecord): number {
   let chars = 0;
-  for (const value of valuesIn(record)) chars += value.chars ?? 0;
+  for (const value of valuesIn(record)) chars += value?.chars ?? 0;
   return 6 * chars + SMALL_BYTES;
 }
 
-function valuesIn(record: StoredRecord | undefined): Value[] {
+function valuesIn(record: StoredRecord | undefined): readonly (Value | undefined)[] {
   const { job, next } = record ?? {};
   const start = job !== undefined && 'start' in job ? job.start : job;
-  return [start?.data, job?.result, job?.checkpoint, next?.start.data].filter((one) => one !== undefined);
+  return [start?.data, job?.result, job?.checkpoint, next?.start.data];
 }
 
 /** @throws Error if its entry is missing */

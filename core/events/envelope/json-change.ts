@@ -24,10 +24,11 @@ export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
 
 /** The first loss of each kind, such as of a Map and of a Set. */
 export function jsonLossesIn(value: unknown, root: string): readonly (readonly [kind: string, text: string])[] {
+  if (value === undefined || isSimple(value, 0)) return NO_LOSSES;
   const losses: (readonly [string, string])[] = [];
   const kinds: string[] = [];
   // Each search in a cycle would go round it again.
-  while (value !== undefined && !kinds.includes(CYCLE)) {
+  while (!kinds.includes(CYCLE)) {
     const change = firstChangeIn(value, kinds);
     // JSON keeps deep data. A topic that does not take it refuses the event.
     if (change?.kind === undefined || change.kind === TOO_DEEP.kind) break;
@@ -35,6 +36,17 @@ export function jsonLossesIn(value: unknown, root: string): readonly (readonly [
     losses.push([change.kind, root + change.text]);
   }
   return losses;
+}
+
+const NO_LOSSES = [] as const;
+
+/** Most data is plain objects of strings and numbers. This check of them allocates nothing, and runs for every publish. */
+function isSimple(value: unknown, depth: number): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value)) return true;
+  if (typeof value !== 'object' || depth === DEPTH_MAX || Object.getPrototypeOf(value) !== Object.prototype)
+    return false;
+  for (const name in value) if (!isSimple(Reflect.get(value, name), depth + 1)) return false;
+  return true;
 }
 
 /** @param skipped  the kinds of losses that don't count */

@@ -117,8 +117,30 @@ function parseSetting(
   if (request !== undefined && limiter !== undefined)
     throw new RefusedError(`${at}.limiter: a request is not limited: give the limiter to the handler that replies`);
   const options =
-    request === undefined ? read(OPTIONS, { timeoutMs, retry, limiter }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
+    request === undefined ? readOptions({ timeoutMs, retry, limiter }, at) : read(REQUEST_OPTIONS, { timeoutMs }, at);
   return { data: taskValueText(data, `${at}.data`, DATA_MAX), ...options };
+}
+
+type GivenOptions = Readonly<Record<'timeoutMs' | 'retry' | 'limiter', unknown>>;
+type TaskOptions = Pick<NewTask, 'timeoutMs' | 'retry' | 'limiter'>;
+
+/** The jobs of a burst all have the same options, so we check them once. */
+let lastOptions: { readonly given: GivenOptions; readonly checked: TaskOptions } | null = null;
+
+function readOptions(given: GivenOptions, at: string): TaskOptions {
+  if (lastOptions !== null && areSame(given, lastOptions.given)) return lastOptions.checked;
+  const checked = read(OPTIONS, given, at);
+  // The handler may change its object later.
+  lastOptions = { given: { ...given, retry: { ...propertiesOf(given.retry) } }, checked };
+  return checked;
+}
+
+function areSame({ timeoutMs, limiter, retry }: GivenOptions, other: GivenOptions): boolean {
+  if (timeoutMs !== other.timeoutMs || limiter !== other.limiter) return false;
+  if (!hasFields(retry) || !hasFields(other.retry)) return false;
+  for (const name in retry) if (retry[name] !== other.retry[name]) return false;
+  for (const name in other.retry) if (retry[name] !== other.retry[name]) return false;
+  return true;
 }
 
 /** Null for an earlier export, which has none. */

@@ -39,7 +39,8 @@ export class Limiters {
   readonly taskCheck: CommitPart = {
     countOf: () => 0,
     addRecords: ({ result }) => {
-      for (const { name, task } of result.tasks ?? []) {
+      if (result.tasks === undefined) return;
+      for (const { name, task } of result.tasks) {
         if (task?.limiter === undefined || this.#byName.get(task.limiter)?.shared.limits) continue;
         throw new RefusedError(`tasks.${name}.limiter: ${missing(task.limiter)}`);
       }

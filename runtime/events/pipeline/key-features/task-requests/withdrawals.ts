@@ -16,7 +16,8 @@ const ID_MAX = 128;
 export const WITHDRAWALS: CommitPart = {
   countOf: ({ result }) => result.events?.filter(({ event }) => event.withdraws !== undefined).length ?? 0,
   addRecords(commit, draft) {
-    for (const { event } of commit.result.events ?? []) {
+    if (!commit.result.events?.length) return;
+    for (const { event } of commit.result.events) {
       if (event.withdraws === undefined) continue;
       const partition =
         (commit.type === 'records' ? commit.partition : undefined) ?? addressOf(commit.events).partition;

@@ -159,12 +159,14 @@ export class UnhandledEvents {
   /** The key's events that this process has read and not finished. Call it inside a step of the store. */
   queuedOf(key: string): readonly Delivery[] {
     const { scheduler, feed } = this.#options.intake;
-    return withGap(scheduler.queuedOf(key, EVENTS_MAX), feed.queuedOf(key, EVENTS_MAX)).flatMap((event) => {
+    const deliveries: Delivery[] = [];
+    for (const event of withGap(scheduler.queuedOf(key, EVENTS_MAX), feed.queuedOf(key, EVENTS_MAX))) {
       const { delivery } = event;
       event.shrink();
       const isEvent = event.kind.isPublished || event.kind === WORK_KINDS.command;
-      return isEvent && !event.isCancelled ? delivery : [];
-    });
+      if (isEvent && !event.isCancelled) deliveries.push(delivery);
+    }
+    return deliveries;
   }
 
   /** For a scanned event of an own partition. */
