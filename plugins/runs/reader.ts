@@ -156,10 +156,17 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
     if (status === 'cancelled') return { value: { status, run: 0, error } satisfies RunOutcome };
   }
   const last = starts.at(-1);
+  // A repeat of an older start must not lead back to that start's run. So we pick the run once the repeat is handled.
+  const mayBeRepeat = asked === undefined && last !== undefined && isOlderStart(reader, key, last);
+  if (mayBeRepeat) return stillOpen({ status: 'open', run: 0 });
   const wanted = asked ?? { start: last && startIdOf(last) };
   const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
   return readOutcome(reader, key, wanted);
+}
+
+function isOlderStart(reader: RunReader, key: CurrentKey, start: StartId): boolean {
+  return findStart(reader.startsOf(key), start)?.atMs !== undefined;
 }
 
 function readResultOfStart(
