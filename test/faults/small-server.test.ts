@@ -19,7 +19,9 @@ t('after steps have exhausted the heap together, the next start finishes them, a
 });
 
 t('a burst of publishes waits in order, and what cannot wait is refused and not published', async () => {
-  const { crashes, accepted = 0, refused, handled, disordered, gaps } = (await runLoad('burst', 60_000, LIMIT)).figures;
+  // About 60,000 calls can wait, depending on the collector. By 160,000, the caller's own promises fill the heap.
+  const { figures } = await runLoad('burst', 100_000, LIMIT);
+  const { crashes, accepted = 0, refused, handled, disordered, gaps } = figures;
   assert.equal([crashes, handled, disordered, gaps], [0, accepted, 0, 0]);
   assert.ok(accepted > 4000 && refused, `${accepted} were accepted`);
 });
