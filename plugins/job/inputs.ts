@@ -72,10 +72,11 @@ export function startOf(
   { caller = null, output }: { readonly caller?: string | null; readonly output?: SchemaOutput | undefined } = {},
 ): StartInput {
   const { data: _, ...event } = delivery.event;
+  const { partition, offset } = delivery;
   const value = dataOf(delivery.event);
   return {
     type: 'start',
-    start: { id: runIdOf(pipeline, delivery), offset: delivery.offset, event, data: { value, output } },
+    start: { id: runIdOf(pipeline, delivery), partition, offset, event, data: { value, output } },
     dueAtMs: dueAtMsOf(delivery, nowMs),
     ifOpen: ifOpenIn(event) ?? ifOpen,
     caller,

@@ -6,6 +6,7 @@
 
 import type { CloudEvent, LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
 import type { Askers } from '../runs/callers.ts';
+import type { StartPlace } from '../runs/commands.ts';
 import type { StoredFailure } from '../runs/errors.ts';
 import type { KnownStarts } from '../runs/known-starts.ts';
 import type { KeptOutcomes } from '../runs/outcomes.ts';
@@ -78,10 +79,9 @@ export interface Job extends Next {
   tookOver?: number | undefined;
 }
 
-export interface Start {
+export interface Start extends StartPlace {
   /** Derived from the event, so it is the same if that is handled again. */
   readonly id: string;
-  readonly offset?: number | undefined;
   /** The starting event, without its data. */
   readonly event: CloudEvent;
   readonly data: Value;

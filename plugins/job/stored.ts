@@ -1,7 +1,8 @@
 /**
  * A job's record as it is stored. It leaves out what the key and the job's own times already say, so the usual job is:
  *
- *     { "phase": "done", "id": "…", "offset": 7, "event": { "id": "…", "time": -2 }, "data": …, "atMs": 1798761600000, "ms": 5, "result": … }
+ *     { "phase": "done", "id": "…", "partition": 0, "offset": 7, "event": { "id": "…", "time": -2 },
+ *       "data": …, "atMs": 1798761600000, "ms": 5, "result": … }
  *
  * `recordOf` gives back exactly what `storedOf` was given. Data format 11 stored the record as it is. Such a job gets the short form
  * with its key's next change.
@@ -21,6 +22,7 @@ const SHORT_FIELDS = new Set([
   'phase',
   'number',
   'id',
+  'partition',
   'offset',
   'event',
   'data',
@@ -69,6 +71,7 @@ export function storedOf(record: JobRecord, key: string): StoredRecord {
     phase,
     number: unless(0, number),
     id: start.id,
+    partition: start.partition,
     offset: start.offset,
     event: shortEventOf(start.event, key, startedAtMs),
     data: start.data,
@@ -83,12 +86,12 @@ export function storedOf(record: JobRecord, key: string): StoredRecord {
 
 export function recordOf(stored: StoredRecord, key: string): JobRecord {
   if (stored.job === undefined || 'start' in stored.job) return { ...stored, job: stored.job };
-  const { phase, number = 0, id, offset, event, data, atMs, ms, run, task, result } = stored.job;
+  const { phase, number = 0, id, partition, offset, event, data, atMs, ms, run, task, result } = stored.job;
   const endedAtMs = ms === undefined ? undefined : atMs + ms;
   const job: Job = {
     phase,
     number,
-    start: { id, offset, event: eventOf(event, key, atMs), data },
+    start: { id, partition, offset, event: eventOf(event, key, atMs), data },
     startedAtMs: atMs,
     endedAtMs,
     run: run === null ? undefined : (run ?? usualRun(atMs, endedAtMs)),

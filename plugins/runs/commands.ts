@@ -110,20 +110,21 @@ export function isLabelledRunning(labels: LabelSettings | undefined): boolean {
   return labels?.status === 'running';
 }
 
+/** Where the event that has started a run was. Data formats before 13 have no partition. */
+export interface StartPlace {
+  readonly partition?: number | undefined;
+  readonly offset?: number | undefined;
+}
+
 /**
- * Whether the run was started after a bulk cancel began, which must then spare it. If the run's offset is beyond the cancel's own
- * offset, it dates from before a move of the topic, and the run is older.
+ * Whether the run was started after a bulk cancel began, which must then spare it. A start in another partition dates from before a
+ * growth of the topic, and one beyond the cancel's own offset from before a move. Both are older.
  */
-export function isLater(
-  start: { readonly offset?: number | undefined } | undefined,
-  { at, conditions }: Cancel,
-): boolean {
-  const offset = start?.offset ?? -1;
-  return (
-    at !== undefined &&
-    offset >= (conditions.ends?.[at.partition] ?? Infinity) &&
-    offset < (conditions.readTo ?? at.offset)
-  );
+export function isLater(start: StartPlace | undefined, { at, conditions }: Cancel): boolean {
+  if (start === undefined || at === undefined) return false;
+  const { partition = at.partition, offset = -1 } = start;
+  if (partition !== at.partition) return false;
+  return offset >= (conditions.ends?.[partition] ?? Infinity) && offset < (conditions.readTo ?? at.offset);
 }
 
 export function cancelText(type?: string): string {

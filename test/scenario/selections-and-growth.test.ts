@@ -1,36 +1,45 @@
 /** A decision tells earlier jobs from later ones by their offsets, which a growth or a move mixes up (E470). */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { defineJob, type Runs, runsOf } from '../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, type Runs, runsOf } from '../../plugins/workflow/index.ts';
 import { LogTopic } from '../../runtime/events/move/log-topic.ts';
 import { OpenMarks } from '../../runtime/events/move/open-marks.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/selections and growth', { timeoutMs: 120_000 });
 const UNFINISHED = /pipeline resize has not finished the cancel or retry of a selection/;
 const validate = (value: unknown) => (value === 'invalid' ? { issues: [{ message: 'invalid' }] } : { value });
 const input = { '~standard': { version: 1, vendor: 'test', validate } } as const;
 const job = defineJob({ name: 'resize', input, run() {} });
+const workflow = defineWorkflow({ name: 'resize', version: 1, run: (_, { step }) => step('resize', () => {}) });
 
+let directory: ReturnType<typeof makeTemporaryDirectory>;
 let runtime: Awaited<ReturnType<typeof start>>;
 let jobs: Runs;
 
-t.before.each(async () => {
+async function open(use: typeof job | typeof workflow = job): Promise<void> {
   runtime = await start({
     log() {},
     config: {
-      ensemble: { clientPort: 0, inMemory: true, replicas: 1 },
+      ensemble: { clientPort: 0, dataDir: directory.path, replicas: 1 },
       propagator: 'log',
       topics: { resize: { partitions: 1 } },
-      pipelines: [{ name: 'resize', topic: 'resize', handler: { use: job, threads: 0, onPoison: 'park' } }],
+      pipelines: [{ name: 'resize', topic: 'resize', handler: { use, threads: 0, onPoison: 'park' } }],
     },
   });
-  jobs = runsOf(runtime, job);
-  await jobs.pause();
+  jobs = runsOf(runtime, use);
+}
+
+t.before.each(() => {
+  directory = makeTemporaryDirectory('selections');
 });
-t.after.each(() => runtime.close());
+t.after.each(async () => {
+  await runtime.close();
+  directory.remove();
+});
 
 const fill = (prefix: string, length: number) =>
   Promise.all(Array.from({ length }, (_, at) => jobs.start(null, { key: `${prefix}${at}` })));
@@ -44,23 +53,38 @@ async function moveRefusal(): Promise<string | null> {
   return await marks.refusal(() => undefined);
 }
 
-t('a cancel covers the jobs from before a growth, although later starts get the same offsets', async () => {
-  const old = await fill('old/', 20);
-  await runtime.catchUp('resize');
-  await grow();
-  // A key's record moves with its next event.
-  for (const { key } of old) await jobs.start(null, { key, ifOpen: 'ignore' });
-  await runtime.catchUp('resize');
-  await runtime.pipelines.pause('resize');
-  assert.is(await jobs.cancel({}), 20);
-  await fill('new/', 40);
-  for (const { key } of old) assert.is((await jobs.get(key))?.phase, 'cancelled');
-  await jobs.resume();
-  await eventually(async () => (await jobs.counts()).cancelled === 20, { withinMs: 30_000 });
-  await eventually(async () => (await jobs.counts()).done === 40, { withinMs: 30_000 });
-});
+const GROWN = {
+  jobs: { use: job, restarts: false },
+  'jobs, after a restart,': { use: job, restarts: true },
+  'workflows, after a restart,': { use: workflow, restarts: true },
+};
+
+for (const [what, { use, restarts }] of Object.entries(GROWN))
+  t(`a cancel covers ${what} from before a growth, although later starts get the same offsets`, async () => {
+    await open(use);
+    await jobs.pause();
+    const old = await fill('old/', 20);
+    await runtime.catchUp('resize');
+    await grow();
+    // A key's record moves with its next event.
+    for (const { key } of old) await jobs.start(null, { key, ...(use === job && { ifOpen: 'ignore' }) });
+    await runtime.catchUp('resize');
+    await runtime.pipelines.pause('resize');
+    assert.is(await jobs.cancel({}), 20);
+    await fill('new/', 40);
+    if (restarts) await runtime.close().then(() => open(use));
+    for (const { key } of old) {
+      const run = await jobs.get(key);
+      assert.is(use === job ? run?.phase : run?.undoing, 'cancelled');
+    }
+    await jobs.resume();
+    await eventually(async () => (await jobs.counts()).cancelled === 20, { withinMs: 30_000 });
+    await eventually(async () => (await jobs.counts()).done === 40, { withinMs: 30_000 });
+  });
 
 t('an open decision shows in status, and its queue can neither grow nor move', async () => {
+  await open();
+  await jobs.pause();
   await fill('old/', 400);
   await runtime.catchUp('resize');
   await runtime.pipelines.pause('resize');
@@ -79,6 +103,8 @@ t('an open decision shows in status, and its queue can neither grow nor move', a
 });
 
 t('a parked key holds up no other job, and gets its cancel once it is released', async () => {
+  await open();
+  await jobs.pause();
   await fill('old/', 2);
   await runtime.publish('resize', { type: 'start', partitionkey: 'parked', data: 'invalid' });
   await jobs.start(null, { key: 'parked' });

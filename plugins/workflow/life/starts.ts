@@ -148,7 +148,8 @@ async function checked({ run, cached: { services } }: Turn, event: CloudEvent, c
   const outcome = await check(services.workflow.input, stored.data, 'the event that starts the run');
   if ('error' in outcome) throw outcome.error;
   const dueAtMs = dueAtMsOf(call, run.nowMs);
-  const start = { event: stored, offset: call.offset, output: writeOutput(stored.data, outcome.value) };
+  const { partition, offset } = call;
+  const start = { event: stored, partition, offset, output: writeOutput(stored.data, outcome.value) };
   return { start, id: runIdOf(services.pipeline, call), cause: causeOfRun(call), dueAtMs, callers: [] };
 }
 

@@ -1,6 +1,7 @@
 /** What a run stores beside its head: its start, steps and early events, and the data of its tasks. */
 
 import type { CloudEvent, EmittedEvent } from '../../../core/hooks/index.ts';
+import type { StartPlace } from '../../runs/commands.ts';
 import type { StoredFailure } from '../../runs/errors.ts';
 import type { EarlyEvent, ErrorRecord, StepRecord, UndoRecord } from '../../runs/run-state.ts';
 import type { SchemaOutput } from '../../runs/values.ts';
@@ -97,9 +98,8 @@ export interface StoredEvent extends EarlyEvent {
   readonly storedAtMs: number;
 }
 
-export interface StoredStart {
+export interface StoredStart extends StartPlace {
   readonly event: CloudEvent;
-  readonly offset?: number;
   output?: SchemaOutput | undefined;
 }
 

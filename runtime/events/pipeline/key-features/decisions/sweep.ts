@@ -176,7 +176,7 @@ export class Sweep {
     return commandOf(this.decision, { topic: intake.topic.name, partition, key }, { ...conditions, ends, readTo });
   }
 
-  /** A start from before a growth or a move has another partition's offset. The lower this bound, the fewer of those look like later ones. */
+  /** A start from before a move has the old topic's offset. The lower this bound, the fewer of those look like later ones. */
   #readTo(partition: number): number {
     const end = this.#laterEnds.get(partition) ?? Number.MAX_SAFE_INTEGER;
     return this.#watchedFrom.get(partition) ?? Math.max(end, this.#options.intake.scheduler.timers.nextOf(partition));
