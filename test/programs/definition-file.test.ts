@@ -188,6 +188,24 @@ t('the log names the cause at once if that module awaits another call', async ()
   }
 });
 
+t("if only a job imports an app's module, the log says that its subscriptions run nowhere", async () => {
+  write('job.mjs', `export default defineJob({ name: 'job', async run() { await import('./app.mjs'); } });`);
+  write(
+    'app.mjs',
+    `import { writeSync } from 'node:fs';
+    const app = defineApp({ config: { ensemble }, log: (_, text) => writeSync(1, text + '\\n') });
+    ${SUBSCRIBE}`,
+  );
+  const said = await run(`import { start } from 'threadkeeper';
+    import job from './job.mjs';
+    const pipelines = [{ name: 'job', topic: 'job', handler: { use: './job.mjs', threads: 1 } }];
+    const runtime = await start({ config: { ensemble: { ...ensemble, clientPort: 0 }, pipelines }, log() {} });
+    const jobs = runsOf(runtime, job);
+    await jobs.result((await jobs.start()).key);
+    await runtime.close();`);
+  for (const name of ['/poller', '/web', 'books']) assert.match(said, `${name} runs nowhere`);
+});
+
 t('a job in CommonJS requires its app in a cycle', async () => {
   const files = {
     'job.cjs': `const service = require('./app.cjs');

@@ -7,13 +7,17 @@
  *     another evaluation has its path or group ──▶ hot-reload.ts ends the older one, if the code has changed
  */
 
+import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import { callSites, evaluatingModule } from '../../kit/call-sites.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { observeLater } from '../../kit/observe-later.ts';
 import { phases } from '../../kit/plugin-phases.ts';
 import { isProduction } from '../../kit/production.ts';
 import { Observable } from '../../kit/rxjs.ts';
-import { type AppHost, apps, type Definition, type Evaluation, type Subscribed } from './definition.ts';
+import { type AppHost, apps, type Definition, type Evaluation, logOf, type Subscribed } from './definition.ts';
+
+/** Tells handler threads that the program has called `defineApp` itself. */
+const HAS_APP = 'threadkeeper.hasApp';
 
 /** The subscriptions of one evaluation of `defineApp`. */
 export class AppSubscriptions {
@@ -25,6 +29,7 @@ export class AppSubscriptions {
   constructor(definition: Definition, host: () => Promise<AppHost>) {
     this.#definition = definition;
     this.#host = host;
+    if (phases.handlerFile === null) setEnvironmentData(HAS_APP, true);
   }
 
   /**
@@ -37,7 +42,7 @@ export class AppSubscriptions {
     const module = isProduction() ? undefined : evaluatingModule(callSites());
     const evaluation: Evaluation = { definition: this.#definition, module, calledMs: wallMs() };
     return new Observable((subscriber) => {
-      if (this.#isImportedByThread()) return;
+      if (this.#isImportedByThread()) return this.#warnIfUnowned(name);
       if (first !== undefined) subscriber.next(first);
       if (subscriber.closed) return;
       const own: Subscribed = { ...evaluation, name, host: this.#host, replaced: new AbortController() };
@@ -51,6 +56,12 @@ export class AppSubscriptions {
       const settle = async () => await (await import('./hot-reload.ts')).settleRivals(own, rivals, begin);
       return observeLater(settle, (source) => source).subscribe(subscriber);
     });
+  }
+
+  #warnIfUnowned(name: string): void {
+    if (getEnvironmentData(HAS_APP) === true) return;
+    const why = 'only a handler thread has imported its module';
+    logOf(this.#definition)('warn', `${name} runs nowhere, because ${why}. Import that module in your program too`);
   }
 
   #isImportedByThread(): boolean {
