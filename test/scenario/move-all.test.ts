@@ -481,19 +481,20 @@ t('a move to Kafka fails if a topic grows meanwhile', async () => {
 });
 
 for (const side of ['log', 'kafka'] as const)
-  t(`a move names a group whose unread events are removed on the side of ${side}`, async () => {
-    flow = { topics: { orders: { partitions: 1, retentionMs: 3_600_000 } }, pipelines: [COUNTER] };
-    await restart('log');
-    await count('ada', 1);
-    await app.pipelines.pause('counter');
-    await app.publish('orders', [event('bob'), event('cy')]);
-    assert.not.match(await moveAll('kafka'), /retention has removed/);
-    await events('move', '--abort');
-    const client = await KafkaClient.connect(side === 'log' ? `127.0.0.1:${ownPort}` : broker);
-    const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 2 }] }];
-    await client.ask(apis.deleteRecords, 2, { topics, timeoutMs: 30_000 }).finally(() => client.close());
-    assert.match(await moveAll('kafka'), /^orders: retention has removed events before group counter read them$/m);
-  });
+  for (const to of ['kafka', 'log'] as const)
+    t(`a move to ${to} names a group whose unread events are removed on the side of ${side}`, async () => {
+      flow = { topics: { orders: { partitions: 1, retentionMs: 3_600_000 } }, pipelines: [COUNTER] };
+      await restart('log');
+      await count('ada', 1);
+      await app.pipelines.pause('counter');
+      await app.publish('orders', [event('bob'), event('cy')]);
+      assert.not.match(await moveAll('kafka'), /retention has removed/);
+      await (to === 'kafka' ? events('move', '--abort') : restart('kafka'));
+      const client = await KafkaClient.connect(side === 'log' ? `127.0.0.1:${ownPort}` : broker);
+      const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset: 2 }] }];
+      await client.ask(apis.deleteRecords, 2, { topics, timeoutMs: 30_000 }).finally(() => client.close());
+      assert.match(await moveAll(to), /^orders: retention has removed events before group counter read them$/m);
+    });
 
 t('if one topic would be refused, none is written and nothing pauses', async () => {
   flow = { ...flow, topics: { a: {}, orders: { partitions: 1 } } };

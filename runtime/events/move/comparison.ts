@@ -119,6 +119,20 @@ export class Comparison {
     return combinePlaces({ offset: at(offset), ahead: ranges }, { offset: 0, ahead: this.#gone });
   }
 
+  /** The source offset up to which retention has removed the copy, also since it was compared. */
+  async firstKept(): Promise<number> {
+    const { target } = this.#sides;
+    const start = await target.startOf(this.#partition);
+    if (start === 0 || target.settings.cleanup !== 'delete') return 0;
+    const [source, copy] = this.#cursors(this.#samples[0] ?? this.#end, this.#end);
+    for (let record = await source.head(); record !== null; record = await source.next()) {
+      const same = await this.#find(record, copy, true);
+      // A scan returns whole batches, and the first may begin before the start.
+      if (typeof same !== 'string' && same.offset >= start) return record.offset;
+    }
+    return this.#end.source;
+  }
+
   /** For each offset, where the copy has the first record at or after it. Absent: it has none. */
   async #offsetsOf(offsets: readonly number[]): Promise<ReadonlyMap<number, number>> {
     const wanted = offsets.filter((offset) => offset <= this.#last).sort((a, b) => b - a);

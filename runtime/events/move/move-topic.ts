@@ -160,22 +160,14 @@ export class TopicCopy {
   /** The group would have warned of that at its next read, but it continues after the gap. */
   async #hasMissed({ positions }: MovedGroup): Promise<boolean> {
     const { source } = this.#options;
-    for (const [partition, position] of positions.entries()) {
+    for (const [partition, comparison] of this.#partitions.entries()) {
+      const position = positions[partition] ?? null;
       if (position === null) continue;
       if (position.offset < (await source.startOf(partition))) return true;
-      const trimmed = source.scan(partition, position.offset, await this.#firstKept(partition));
+      const trimmed = source.scan(partition, position.offset, await comparison.firstKept());
       if ((await firstOf(trimmed)) !== undefined) return true;
     }
     return false;
-  }
-
-  /** The source offset at which the copy begins now. Only a copy on Kafka shows that, and any other counts as whole. */
-  async #firstKept(partition: number): Promise<number> {
-    const { target } = this.#options;
-    const [start, end = 0] = [await target.startOf(partition), (await target.ends())[partition]];
-    if (start === 0 || target.settings.cleanup !== 'delete') return 0;
-    const first = await firstOf(target.scan(partition, start, end));
-    return first === undefined ? (this.#places[partition] ?? 0) : (first.origin ?? 0);
   }
 
   /** Null where the target has nothing to learn. */
