@@ -164,7 +164,7 @@ const FAILURE_EXCUSES: readonly FailureExcuse[] = [
   },
   {
     name: 'a lost connection in an outage of its process',
-    says: /connect|ECONN|session|replica|Kafka at/i,
+    says: /connect|ECONN|session|replica|Kafka at|no broker responds/i,
     when: (history, failure) => outagesMetBy(history, failure).some(({ kind }) => kind !== 'full-disk'),
   },
   {
