@@ -78,7 +78,7 @@ t('you follow a task through a retry and a reconnect, and abort it and a waiting
   await stream.getByText('Cancelled').waitFor();
   await page.getByRole('list', { name: 'Labels in chats' }).getByText('status stopped').waitFor();
   const ended = page.locator('.entry', { hasText: 'Task title ended' });
-  assert.match((await ended.textContent()) ?? '', /entry title"cancelled".*Label status is stopped/);
+  await ended.filter({ hasText: /entry title"cancelled".*Label status is stopped/ }).waitFor();
   await page.context().close();
 });
 

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import { makeNetworkUneven } from './uneven-network.ts';
 
 const PLACES = [
   process.env.CHROMIUM ?? '',
@@ -32,6 +33,7 @@ export class Looking {
     const context = await this.#browser.newContext(options);
     // For what never comes, not for a slow machine.
     context.setDefaultTimeout(120_000);
+    if (process.env.SEED !== undefined) await makeNetworkUneven(context, Number(process.env.SEED));
     const page = await context.newPage();
     await page.goto(url);
     return page;

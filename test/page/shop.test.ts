@@ -1,8 +1,8 @@
 // timeout: 600s
 /** The support case in the README of examples/shop, in a real browser. */
 
+import { eventually } from '../support/eventually.ts';
 import { failAdasMail, makeShop } from '../support/installed-shop.ts';
-import { assert } from '../support/suite.ts';
 import { assertAccessible, browserSuite, confirm } from './browser.ts';
 import { Looking } from './looking.ts';
 
@@ -48,9 +48,9 @@ t('you find a customer, see why the mail failed, fix the state, redrive, and see
 
   await confirm(page, 'Redrive');
   const changes = timeline.locator('.entry', { hasText: 'Redriven' }).locator('.changes');
-  assert.is(await changes.textContent(), 'sent0 → 1');
+  await changes.filter({ hasText: /^sent0 → 1$/ }).waitFor();
   await attention.waitFor({ state: 'detached' });
-  assert.match(running.output(), 'mail to ada@example.org: Order tea is paid.');
+  await eventually(() => running.output().includes('mail to ada@example.org: Order tea is paid.'));
 });
 
 t.run();
