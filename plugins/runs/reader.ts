@@ -4,7 +4,16 @@
  */
 
 import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
-import { COMMANDS, type Conditions, isCommand, isCommandFor, type RunOutcome } from './commands.ts';
+import {
+  COMMANDS,
+  type Conditions,
+  commandOfEvent,
+  isCommand,
+  isCommandFor,
+  isLater,
+  type RunOutcome,
+  type StartPlace,
+} from './commands.ts';
 import { propertiesOf } from './errors.ts';
 import { identityOf, type StartId, startIdOf } from './ids.ts';
 import { DROP_REASONS, findStart, type KeyStarts } from './known-starts.ts';
@@ -41,6 +50,8 @@ export interface RunReader {
   endDependsOn?(key: CurrentKey, run: number): Reading['dependsOn'];
   /** The starts that the key has handled. */
   startsOf(key: CurrentKey): KeyStarts;
+  /** Where the start of the key's committed run was. */
+  startPlaceOf(key: CurrentKey): StartPlace | undefined;
   idleStageOf?(key: CurrentKey): Conditions['idleStage'];
   /** The version that the hold of the key's run advises for a retry. */
   retryVersionOf?(key: CurrentKey): number | undefined;
@@ -58,6 +69,7 @@ export type RunQuery =
   | { readonly type: 'run' | 'phase' | 'position' | 'listing' | 'cancel' }
   | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
   | { readonly type: 'selected'; readonly decision: DecidedSelection }
+  | { readonly type: 'doubted'; readonly command: Delivery }
   | { readonly type: 'changes'; readonly since?: Progress };
 
 /** The response to the query `result`. Pass `wanted` again to wait for the same run. */
@@ -102,6 +114,8 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
       return { value: listingOf(reader, key) };
     case 'selected':
       return { value: selectedBy(query.decision, reader, key) };
+    case 'doubted':
+      return { value: isSparedButOlder(query.command, reader, key) };
     case 'result':
       return readResult(reader, key, query.wanted);
     case 'cancel': {
@@ -134,6 +148,13 @@ function selectedBy(decision: DecidedSelection, reader: RunReader, key: CurrentK
   }
   const idleStage = command === 'cancel' && events.length === 0 ? reader.idleStageOf?.(key) : undefined;
   return Object.assign(conditionsOf(filter, status), { idleStage });
+}
+
+/** By its offset the run began after this cancel, and by the clock before it. Either can be wrong, and sparing it loses nothing. */
+function isSparedButOlder(command: Delivery, reader: RunReader, key: CurrentKey): boolean {
+  const cancel = commandOfEvent(command, undefined);
+  const isOlder = Date.parse(key.labels.started ?? '') < Date.parse(command.event.time ?? '');
+  return cancel?.type === 'cancel' && isOlder && isLater(reader.startPlaceOf(key), cancel);
 }
 
 function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {

@@ -37,6 +37,7 @@ export function readerOf(workflow: Definition): RunReader {
     outcomeOf: (key, wanted) => committedOutcome(workflow, key, wanted),
     endDependsOn,
     startsOf: (key) => startsOf(withHead(key)),
+    startPlaceOf: (key) => key.entries.get<StoredStart>('start'),
     retryVersionOf,
     listed,
   };

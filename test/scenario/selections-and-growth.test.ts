@@ -11,6 +11,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/selections and growth', { timeoutMs: 120_000 });
 const UNFINISHED = /pipeline resize has not finished the cancel or retry of a selection/;
+const SPARED = /the cancel of a selection spares/;
 const validate = (value: unknown) => (value === 'invalid' ? { issues: [{ message: 'invalid' }] } : { value });
 const input = { '~standard': { version: 1, vendor: 'test', validate } } as const;
 const job = defineJob({ name: 'resize', input, run() {} });
@@ -19,21 +20,23 @@ const workflow = defineWorkflow({ name: 'resize', version: 1, run: (_, { step })
 let directory: ReturnType<typeof makeTemporaryDirectory>;
 let runtime: Awaited<ReturnType<typeof start>>;
 let jobs: Runs;
+let lines: string[];
 
-async function open(use: typeof job | typeof workflow = job): Promise<void> {
+async function open(use: typeof job | typeof workflow = job, topic = 'resize'): Promise<void> {
   runtime = await start({
-    log() {},
+    log: (_, line) => void lines.push(line),
     config: {
       ensemble: { clientPort: 0, dataDir: directory.path, replicas: 1 },
       propagator: 'log',
-      topics: { resize: { partitions: 1 } },
-      pipelines: [{ name: 'resize', topic: 'resize', handler: { use, threads: 0, onPoison: 'park' } }],
+      topics: { [topic]: { partitions: 1 } },
+      pipelines: [{ name: 'resize', topic, handler: { use, threads: 0, onPoison: 'park' } }],
     },
   });
-  jobs = runsOf(runtime, use);
+  jobs = runsOf(runtime, use, { topic });
 }
 
 t.before.each(() => {
+  lines = [];
   directory = makeTemporaryDirectory('selections');
 });
 t.after.each(async () => {
@@ -78,8 +81,26 @@ for (const [what, { use, restarts }] of Object.entries(GROWN))
       assert.is(use === job ? run?.phase : run?.undoing, 'cancelled');
     }
     await jobs.resume();
-    await eventually(async () => (await jobs.counts()).cancelled === 20, { withinMs: 30_000 });
-    await eventually(async () => (await jobs.counts()).done === 40, { withinMs: 30_000 });
+    await eventually(async () => (await jobs.counts()).cancelled === 20);
+    await eventually(async () => (await jobs.counts()).done === 40);
+    assert.not.match(lines.join('\n'), SPARED);
+  });
+
+for (const [what, use] of Object.entries({ job, workflow }))
+  t(`a restarted cancel warns if it spares a ${what} from another topic, and a second cancel covers it`, async () => {
+    await open(use);
+    await jobs.start(null, { key: 'old/0', delayMs: 3_600_000 });
+    await runtime.catchUp('resize');
+    await runtime.close().then(() => open(use, 'moved'));
+    await runtime.pipelines.pause('resize');
+    await jobs.cancel({});
+    await fill('new/', 2);
+    await runtime.close().then(() => open(use, 'moved'));
+    await jobs.resume();
+    await eventually(async () => (await moveRefusal()) === null);
+    assert.match(lines.find((line) => SPARED.test(line)) ?? '', '"old/0"');
+    await jobs.cancel('old/0');
+    await assert.rejects(jobs.result('old/0'), /cancelled/);
   });
 
 t('an open decision shows in status, and its queue can neither grow nor move', async () => {
@@ -98,7 +119,7 @@ t('an open decision shows in status, and its queue can neither grow nor move', a
   for (; tasks()?.waiting; await nextTurn()) reasons.add(tasks()?.reason);
   await resumed;
   assert.match([...reasons].join(), /the cancel of a selection/);
-  await eventually(async () => (await moveRefusal()) === null, { withinMs: 30_000 });
+  await eventually(async () => (await moveRefusal()) === null);
   await grow();
 });
 
@@ -111,7 +132,7 @@ t('a parked key holds up no other job, and gets its cancel once it is released',
   await eventually(() => runtime.pipelines.status().pipelines[0]?.parkedKeys === 1);
   assert.is(await jobs.cancel({ phase: 'delayed' }), 0);
   const count = jobs.cancel({});
-  await eventually(async () => (await jobs.counts()).cancelled === 2, { withinMs: 30_000 });
+  await eventually(async () => (await jobs.counts()).cancelled === 2);
   await jobs.resume();
   await runtime.pipelines.release({ pipeline: 'resize', by: 'dead-letter' });
   assert.equal([await count, (await jobs.get('parked'))?.phase], [3, 'cancelled']);

@@ -65,6 +65,7 @@ export class Sweep {
   /** By partition: every event from this offset on has had its key visited first. Only a decision's first sweep knows that. */
   readonly #watchedFrom = new Map<number, number>();
   #hasWarned = false;
+  #hasWarnedOfSpared = false;
 
   constructor(decision: Decision, partitions: readonly number[], options: SweepOptions) {
     this.decision = decision;
@@ -168,7 +169,8 @@ export class Sweep {
   /** Null unless the key's run is selected, once it has handled these events. */
   commandFor(key: string, unhandled: readonly Delivery[]): Delivery | null {
     const { intake } = this.#options;
-    const conditions = this.#read((records) => this.#askView(records, key, unhandled));
+    const query = { type: 'selected', decision: this.decision };
+    const conditions = this.#read((records) => this.#askView(records, key, unhandled, query));
     if (typeof conditions !== 'object') return null;
     const partition = this.partitionOf(key) ?? this.homeOf(key);
     const ends = { [partition]: this.decision.ends[partition] };
@@ -182,7 +184,7 @@ export class Sweep {
     return this.#watchedFrom.get(partition) ?? Math.max(end, this.#options.intake.scheduler.timers.nextOf(partition));
   }
 
-  #askView(records: KeyStore, key: string, unhandled: readonly Delivery[]): unknown {
+  #askView(records: KeyStore, key: string, unhandled: readonly Delivery[], query: object): unknown {
     const { pipeline, intake, view, tasks, seams } = this.#options;
     let wasRunning: true | undefined;
     const stageAtDecision = (name: string) => {
@@ -201,7 +203,7 @@ export class Sweep {
       stageOf: stageAtDecision,
     });
     try {
-      const conditions = view?.read?.(current, { type: 'selected', decision: this.decision }).value;
+      const conditions = view?.read?.(current, query).value;
       return conditions && wasRunning ? { ...conditions, wasRunning } : conditions;
     } catch (error) {
       // A state that was edited by hand must not hold up the other keys. Any other error is the store's.
@@ -242,9 +244,21 @@ export class Sweep {
     if (!unhandled.some(({ replyId }) => decisionIdIn(replyId) === this.decision.id)) {
       const command = this.commandFor(key, unhandled);
       if (command === null) return;
+      if (!this.#watchedFrom.has(command.partition)) this.#warnIfSpared(key, command);
       intake.scheduler.joinCommand(command, instantOf(seams.clock));
     }
     this.#open.add(key);
+  }
+
+  /** See `#readTo`: an old run can look like a later one. */
+  #warnIfSpared(key: string, command: Delivery): void {
+    if (this.#hasWarnedOfSpared) return;
+    if (this.#read((records) => this.#askView(records, key, [], { type: 'doubted', command })) !== true) return;
+    this.#hasWarnedOfSpared = true;
+    this.#options.seams.log.warn(
+      `the cancel of a selection spares runs that may have started before it, such as ${JSON.stringify(key)}: ` +
+        'their offsets look newer, which can happen after their topic has moved or grown. List them, and cancel them by key',
+    );
   }
 
   async #catchUp(): Promise<void> {
