@@ -8,7 +8,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('faults/attempts', { timeoutMs: 300_000 });
+const t = suite('faults/attempts');
 let directory: TemporaryDirectory;
 t.before.each(() => {
   directory = makeTemporaryDirectory('attempts');

@@ -12,7 +12,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('faults/backup store', { timeoutMs: 200_000 });
+const t = suite('faults/backup store');
 
 let store: MockBucket;
 let directory: TemporaryDirectory;

@@ -9,7 +9,7 @@ import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('faults/blocked steps', { timeoutMs: 120_000 });
+const t = suite('faults/blocked steps');
 const HOUR = 3_600_000;
 let close = async (): Promise<void> => {};
 t.after.each(() => close());

@@ -199,7 +199,7 @@ function checkCounts(entries: readonly Entry[]): number {
   return last;
 }
 
-const t = suite('faults/coordination', { timeoutMs: 280_000 });
+const t = suite('faults/coordination');
 
 async function play(
   seed: number,

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('faults/crash on empty disks', { timeoutMs: 300_000 });
+const t = suite('faults/crash on empty disks');
 const LIFE = fileURLToPath(new URL('../kills/empty-disk-life.js', import.meta.url));
 
 /** @param first  the job that waits in the backup */

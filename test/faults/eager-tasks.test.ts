@@ -10,7 +10,7 @@ import type { Life, Line } from '../kills/eager-jobs-program.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('faults/eager tasks', { timeoutMs: 300_000 });
+const t = suite('faults/eager tasks');
 let directory: TemporaryDirectory;
 t.before.each(() => {
   directory = makeTemporaryDirectory('eager-tasks');

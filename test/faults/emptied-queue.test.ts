@@ -11,7 +11,7 @@ import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('faults/emptied queue', { timeoutMs: 180_000 });
+const t = suite('faults/emptied queue');
 const JOBS = 1500;
 const PROGRAM = fileURLToPath(new URL('./emptied-queue-program.js', import.meta.url));
 

@@ -13,7 +13,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('faults/failed join', { timeoutMs: 120_000 });
+const t = suite('faults/failed join');
 
 const directory = makeTemporaryDirectory('failed-join');
 const apps: App[] = [];

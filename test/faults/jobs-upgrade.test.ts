@@ -20,7 +20,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unpackFixture } from '../support/unpack-fixture.ts';
 import { handlersOf } from './upgraded-jobs.ts';
 
-const t = suite('faults/jobs upgrade', { timeoutMs: 120_000 });
+const t = suite('faults/jobs upgrade');
 const PATIENCE = { withinMs: 60_000 };
 const FORMATS = [10, 11, 12];
 const { now } = Date;

@@ -5,7 +5,7 @@ import { keyedStateRun } from '../kills/keyed-state-run.ts';
 import { NO_STATE } from '../support/plugins/keyed-work.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('faults/keyed state', { timeoutMs: 300_000 });
+const t = suite('faults/keyed state');
 
 t(
   'through kills, growth, a restore and a lost or damaged store, state, timers and delayed events take effect once, and replies are committed',

@@ -8,7 +8,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('faults/lost tail', { timeoutMs: 300_000 });
+const t = suite('faults/lost tail');
 const directory = makeTemporaryDirectory('lost-tail');
 const whole = join(directory.path, 'whole');
 const ROUNDS = 4;

@@ -10,7 +10,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('faults/move absent', { timeoutMs: 180_000 });
+const t = suite('faults/move absent');
 
 type Side = 'log' | 'kafka';
 

@@ -22,7 +22,7 @@ import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 import { unpackFixture } from '../support/unpack-fixture.ts';
 
-const t = suite('faults/power cut before a save', { timeoutMs: 300_000 });
+const t = suite('faults/power cut before a save');
 const directory = makeTemporaryDirectory('power-cut-positions');
 const open: Runtime[] = [];
 let cuts: readonly PowerCut[] = [];

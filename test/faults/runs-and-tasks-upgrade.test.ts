@@ -22,7 +22,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unpackFixture } from '../support/unpack-fixture.ts';
 import { chatOf, jobsOf, ordersOf } from './upgraded-handlers.ts';
 
-const t = suite('faults/runs and tasks upgrade', { timeoutMs: 120_000 });
+const t = suite('faults/runs and tasks upgrade');
 const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293, 8: 1798484552312, '9-runs': 1798544793550 };
 const PATIENCE = { withinMs: 30_000 };
 const FAIR = { limits: { perTenant: {} }, priorities: true };

@@ -9,7 +9,7 @@ import { MOCK_ENV, MockBucket } from '../support/mock-bucket.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('faults/slow bucket', { timeoutMs: 120_000 });
+const t = suite('faults/slow bucket');
 const ADD = { type: 'add', partitionkey: 'ada' };
 const apps: App[] = [];
 let directory: TemporaryDirectory;

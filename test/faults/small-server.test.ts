@@ -3,7 +3,7 @@
 import { runLoad } from '../soak/small-server/run-load.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('faults/small server', { timeoutMs: 300_000 });
+const t = suite('faults/small server');
 const LIMIT = { heapMiB: 64 };
 
 t('more runs wait and continue than the heap could hold, and status shows the evictions', async () => {

@@ -5,7 +5,7 @@ import { tasksRun } from '../kills/tasks-run.ts';
 import type { CallLine } from '../support/plugins/task-work.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('faults/tasks', { timeoutMs: 300_000 });
+const t = suite('faults/tasks');
 
 t(
   'through a reload, and kills of a thread and the process, each task has one outcome, and entries and labels are exact',

@@ -22,7 +22,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unpackFixture } from '../support/unpack-fixture.ts';
 import { workflowsOf } from './upgraded-runs.ts';
 
-const t = suite('faults/workflows upgrade', { timeoutMs: 120_000 });
+const t = suite('faults/workflows upgrade');
 const FORMATS = [10, 11];
 const { now } = Date;
 const RESULTS = {

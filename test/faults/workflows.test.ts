@@ -4,7 +4,7 @@ import { fanOutRun } from '../kills/fan-out-run.ts';
 import { verdictOf, workflowsRun } from '../kills/workflows-run.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('faults/workflows', { timeoutMs: 300_000 });
+const t = suite('faults/workflows');
 
 t('through kills, deploys and cancels, each run is done or undone, and no committed step runs again', async () => {
   const { faults, counts } = await workflowsRun({ runs: 160, kills: 3, seed: 1 });

@@ -4,7 +4,7 @@ import { assert, suite } from '../support/suite.ts';
 import type { Step } from '../world/contracts.ts';
 import { play } from '../world/play.ts';
 
-const t = suite('faults/world stories', { timeoutMs: 300_000 });
+const t = suite('faults/world stories');
 
 const JOB = {
   pipeline: 'mail',

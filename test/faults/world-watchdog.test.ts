@@ -4,7 +4,7 @@ import { assert, suite } from '../support/suite.ts';
 import type { Story } from '../world/contracts.ts';
 import { Player } from '../world/player.ts';
 
-const t = suite('faults/world watchdog', { timeoutMs: 120_000 });
+const t = suite('faults/world watchdog');
 
 const file = new URL('../world/stuck-thread.js', import.meta.url);
 

@@ -7,7 +7,7 @@ import { API_DIRECTORY, apiReference, entryPoints, readPages } from '../manual/a
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('install/api-reference', { timeoutMs: 300_000 });
+const t = suite('install/api-reference');
 
 t('every export has a description, and docs/api is up to date', async () => {
   const work = makeTemporaryDirectory('api');

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { makeShop } from '../support/installed-shop.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('install/jobs', { timeoutMs: 300_000 });
+const t = suite('install/jobs');
 
 const { project, run, install, remove } = makeShop('jobs');
 t.before(install);

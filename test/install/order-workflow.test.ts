@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { makeShop } from '../support/installed-shop.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('install/order-workflow', { timeoutMs: 300_000 });
+const t = suite('install/order-workflow');
 
 const { project, run, install, remove } = makeShop('order-workflow');
 t.before(install);

@@ -9,7 +9,7 @@ import { findFreePorts } from '../support/free-ports.ts';
 import { COMPILED, checkService, checkVersion, leadsIn, makeService, withVersion } from '../support/notary-service.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('install/service', { timeoutMs: 300_000 });
+const t = suite('install/service');
 
 const { project, run, install, start, killAll, remove } = makeService();
 t.before(install);

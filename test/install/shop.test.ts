@@ -15,7 +15,7 @@ import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('install/shop', { timeoutMs: 300_000 });
+const t = suite('install/shop');
 
 const { project, run, install, open: openShop, remove } = makeShop();
 t.before(install);

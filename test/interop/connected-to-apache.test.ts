@@ -13,7 +13,7 @@ import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('interop/connected to Apache', { timeoutMs: 280_000 });
+const t = suite('interop/connected to Apache');
 
 const ended: (() => Promise<unknown>)[] = [];
 t.after.each(async () => {

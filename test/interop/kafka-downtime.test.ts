@@ -19,7 +19,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('interop/kafka downtime', { timeoutMs: 300_000 });
+const t = suite('interop/kafka downtime');
 
 const NEVER = new AbortController().signal;
 const COMMITS = 'threadkeeper.commits';

@@ -9,7 +9,7 @@ import { eventually } from '../support/eventually.ts';
 import { moveIn } from '../support/move-topic.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('interop/kafka own topics', { timeoutMs: 300_000 });
+const t = suite('interop/kafka own topics');
 
 const COMPACT = { 'cleanup.policy': 'compact' };
 const ADD = { type: 'add', partitionkey: 'ada' };

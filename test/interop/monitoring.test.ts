@@ -15,7 +15,7 @@ import { readPage } from '../support/page-files.ts';
 import { parsePrometheusText } from '../support/prometheus-text.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('interop/monitoring', { timeoutMs: 300_000 });
+const t = suite('interop/monitoring');
 const TOOLS = resolve(import.meta.dirname, '../../monitoring');
 const SDKS = ['@opentelemetry/api', '@opentelemetry/sdk-node', '@sentry/node', 'pino'];
 const PASSWORD = 'a long one';

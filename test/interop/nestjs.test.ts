@@ -9,7 +9,7 @@ import { makePageProject, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 import { startThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('interop/nestjs', { timeoutMs: 180_000 });
+const t = suite('interop/nestjs');
 
 t('two clients that share the reply topic each get the replies to their own requests', async () => {
   const project = makePageProject(readPage('docs/kafka.md'));

@@ -11,7 +11,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { type Postgresql, startPostgresql, writeDocumentedDriver } from './postgresql.ts';
 
-const t = suite('interop/outbox with PostgreSQL', { timeoutMs: 240_000 });
+const t = suite('interop/outbox with PostgreSQL');
 
 const directory = makeTemporaryDirectory('outbox-postgresql');
 const source = readFileSync(new URL('../../../plugins/generators/outbox/index.ts', import.meta.url), 'utf8');

@@ -12,7 +12,7 @@ import { startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('interop/outgrown', { timeoutMs: 280_000 });
+const t = suite('interop/outgrown');
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const EARTHQUAKES = readFileSync(join(ROOT, 'examples/earthquakes/earthquakes.ndjson'), 'utf8').trimEnd().split('\n');

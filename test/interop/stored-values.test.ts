@@ -4,7 +4,7 @@ import { type ApacheEnsemble, startApacheZooKeeper } from '../support/apache-zoo
 import { storedValueTests } from '../support/stored-values.ts';
 import { suite } from '../support/suite.ts';
 
-const t = suite('interop/stored values', { timeoutMs: 120_000 });
+const t = suite('interop/stored values');
 let servers: ApacheEnsemble;
 
 t.before(async () => {

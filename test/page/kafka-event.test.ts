@@ -6,7 +6,7 @@ import { suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { hasBrowser, Looking } from './looking.ts';
 
-const t = suite('page/kafka event', { timeoutMs: 180_000 });
+const t = suite('page/kafka event');
 
 const closers: (() => unknown)[] = [];
 t.after(async () => {

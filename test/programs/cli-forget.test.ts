@@ -11,7 +11,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('programs/cli forget', { timeoutMs: 180_000 });
+const t = suite('programs/cli forget');
 const directory = makeTemporaryDirectory('cli-forget');
 const cwd = directory.path;
 const LEFT = /pipeline carts is missing, and leaves 1 key with state behind/;

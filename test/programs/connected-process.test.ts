@@ -9,7 +9,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('programs/connected process', { timeoutMs: 240_000 });
+const t = suite('programs/connected process');
 
 const ended: (() => Promise<unknown>)[] = [];
 t.after.each(async () => {

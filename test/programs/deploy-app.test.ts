@@ -14,7 +14,7 @@ import { findFreePorts } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('programs/deploy an app', { timeoutMs: 200_000 });
+const t = suite('programs/deploy an app');
 const ROOT = resolve(import.meta.dirname, '../../..');
 const OVERLAP_MS = Number(process.env.OVERLAP_MS ?? 500);
 const place = makeTemporaryDirectory('deploy-app');

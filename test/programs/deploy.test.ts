@@ -19,7 +19,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('programs/deploy', { timeoutMs: 200_000 });
+const t = suite('programs/deploy');
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const run = promisify(execFile);

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('programs/installed code', { timeoutMs: 200_000 });
+const t = suite('programs/installed code');
 const ROOT = resolve(import.meta.dirname, '../../..');
 const CLI = 'dist/runtime/app/cli/main.js';
 const place = makeTemporaryDirectory('installed');

@@ -12,7 +12,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('programs/tour', { timeoutMs: 180_000 });
+const t = suite('programs/tour');
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const SLOWLY = { everyMs: 200 };

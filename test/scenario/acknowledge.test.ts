@@ -12,7 +12,7 @@ import { failure, MOCK_ENV, MockBucket, type MockRequest } from '../support/mock
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/acknowledge', { timeoutMs: 240_000 });
+const t = suite('scenario/acknowledge');
 const ADD = { type: 'add', partitionkey: 'ada' };
 const HOUR_MS = 3_600_000;
 const apps: Pick<App, 'stop'>[] = [];

@@ -18,7 +18,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('scenario/all processes', { timeoutMs: 120_000 });
+const t = suite('scenario/all processes');
 
 const PATIENCE = { withinMs: 90_000 };
 const directory = makeTemporaryDirectory('all-processes');

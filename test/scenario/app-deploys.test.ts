@@ -11,7 +11,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 
-const t = suite('scenario/app deploys', { timeoutMs: 120_000 });
+const t = suite('scenario/app deploys');
 
 const directory = makeTemporaryDirectory('app-deploys');
 const apps: App[] = [];

@@ -13,7 +13,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('scenario/app machines', { timeoutMs: 120_000 });
+const t = suite('scenario/app machines');
 
 const ADD = { type: 'add', partitionkey: 'ada' };
 const apps: App[] = [];

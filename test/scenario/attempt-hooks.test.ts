@@ -13,7 +13,7 @@ import { callGateway, GatewayError, mail, meter, order } from './attempt-hooks-w
 const PATIENT = { withinMs: 30_000 };
 
 for (const threads of [0, 1]) {
-  const t = suite(`scenario/attempt hooks, with ${threads} threads`, { timeoutMs: 90_000 });
+  const t = suite(`scenario/attempt hooks, with ${threads} threads`);
   const begun: AttemptInfo[] = [];
   const ended: EndedAttempt[] = [];
   const problems: KeyProblem[] = [];

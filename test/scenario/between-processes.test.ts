@@ -19,7 +19,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('scenario/between processes', { timeoutMs: 120_000 });
+const t = suite('scenario/between processes');
 
 const PATIENCE = { withinMs: 60_000 };
 const stores = makeTemporaryDirectory('between-processes');

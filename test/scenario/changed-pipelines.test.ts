@@ -11,7 +11,7 @@ import { findFreePorts } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/changed pipelines', { timeoutMs: 60_000 });
+const t = suite('scenario/changed pipelines');
 const directory = makeTemporaryDirectory('changed-pipelines');
 const HOUR = 3_600_000;
 

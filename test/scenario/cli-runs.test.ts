@@ -15,7 +15,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('scenario/cli runs', { timeoutMs: 120_000 });
+const t = suite('scenario/cli runs');
 const { carrier, pipeline } = orderRuns();
 const trips = tripRuns();
 const mailer = { isUp: false };

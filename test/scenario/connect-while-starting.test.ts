@@ -7,7 +7,7 @@ import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('scenario/connect while starting', { timeoutMs: 150_000 });
+const t = suite('scenario/connect while starting');
 
 t('while the pipelines start, the process counts as away, so no call bypasses them', async () => {
   const port = await findFreePortRun(1);

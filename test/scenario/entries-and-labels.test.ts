@@ -15,7 +15,7 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('scenario/entries and labels', { timeoutMs: 180_000 });
+const t = suite('scenario/entries and labels');
 const directory = makeTemporaryDirectory('entries');
 const LARGE = `secret-${'😀'.repeat(1 << 20)}`;
 const LABELS = { status: 'secret-label', problem: 'card' };

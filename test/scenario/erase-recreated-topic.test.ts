@@ -7,7 +7,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/erase, and a recreated topic', { timeoutMs: 120_000 });
+const t = suite('scenario/erase, and a recreated topic');
 
 const PATIENCE = { withinMs: 90_000 };
 const directory = makeTemporaryDirectory('erase-recreated');

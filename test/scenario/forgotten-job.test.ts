@@ -8,7 +8,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/forgotten job', { timeoutMs: 120_000 });
+const t = suite('scenario/forgotten job');
 const directory = makeTemporaryDirectory('forgotten-job');
 const old = defineJob({ name: 'old', run: () => 1 });
 const kept = defineJob({ name: 'kept', run: () => 1 });

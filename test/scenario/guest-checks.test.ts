@@ -16,7 +16,7 @@ import { findFreePortRun, findFreePorts } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/guest-checks', { timeoutMs: 180_000 });
+const t = suite('scenario/guest-checks');
 const directory = makeTemporaryDirectory('guest-checks');
 const NEVER_MS = 3_600_000;
 const VISITS = { name: 'visits', topic: 'visits', handler: () => {} };

@@ -17,7 +17,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('scenario/joining processes', { timeoutMs: 180_000 });
+const t = suite('scenario/joining processes');
 
 const PATIENT = { withinMs: 90_000, everyMs: 50 };
 const directory = makeTemporaryDirectory('joining-processes');

@@ -7,7 +7,7 @@ import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('scenario/kafka observables', { timeoutMs: 90_000 });
+const t = suite('scenario/kafka observables');
 
 const PATIENCE = { withinMs: 60_000 };
 const log = (): void => {};

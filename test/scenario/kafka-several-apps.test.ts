@@ -8,7 +8,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/several apps on one kafka', { timeoutMs: 180_000 });
+const t = suite('scenario/several apps on one kafka');
 const PATIENT = { withinMs: 90_000, everyMs: 50 };
 const stores = makeTemporaryDirectory('several-apps');
 const apps: Runtime[] = [];

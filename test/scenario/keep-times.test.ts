@@ -41,9 +41,8 @@ async function finish(runs: Runs, count: number, data = 'ok'): Promise<void> {
 }
 
 const untilCovered = (count: number) =>
-  eventually(() => lines.some((text) => text.includes(`also covers ${count} runs`)), { withinMs: 20_000 });
-const untilDone = (runs: Runs, count: number) =>
-  eventually(async () => (await runs.counts()).done === count, { withinMs: 20_000 });
+  eventually(() => lines.some((text) => text.includes(`also covers ${count} runs`)));
+const untilDone = (runs: Runs, count: number) => eventually(async () => (await runs.counts()).done === count);
 
 t.before.each(() => {
   [folder, app] = [makeTemporaryDirectory('keep-times'), undefined];

@@ -7,7 +7,7 @@ import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/live-work', { timeoutMs: 90_000 });
+const t = suite('scenario/live-work');
 const directory = makeTemporaryDirectory('live-work');
 t.after(() => directory.remove());
 

@@ -22,7 +22,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('scenario/move all', { timeoutMs: 180_000 });
+const t = suite('scenario/move all');
 
 type Side = 'log' | 'kafka';
 

@@ -10,7 +10,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/moving partitions', { timeoutMs: 120_000 });
+const t = suite('scenario/moving partitions');
 
 const PATIENCE = { withinMs: 60_000 };
 const stores = makeTemporaryDirectory('moving-partitions');

@@ -13,7 +13,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
-const t = suite('scenario/open tasks', { timeoutMs: 180_000 });
+const t = suite('scenario/open tasks');
 const directory = makeTemporaryDirectory('open-tasks');
 const KEYS = ['running', 'waiting', 'asking'];
 let [clientPort, kafkaPort] = [0, 0];

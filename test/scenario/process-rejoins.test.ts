@@ -10,7 +10,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('scenario/a process joins again', { timeoutMs: 120_000 });
+const t = suite('scenario/a process joins again');
 
 const PATIENCE = { withinMs: 60_000 };
 

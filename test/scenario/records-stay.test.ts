@@ -19,7 +19,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { arbitraryRecord, hexOf } from '../unit/core/events/records/arbitrary-records.ts';
 
-const t = suite('scenario/records stay', { timeoutMs: 180_000 });
+const t = suite('scenario/records stay');
 
 const DAY_MS = 86_400_000;
 

@@ -8,7 +8,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/starts that a schema refuses', { timeoutMs: 180_000 });
+const t = suite('scenario/starts that a schema refuses');
 const directory = makeTemporaryDirectory('refused-by-schema');
 const PATIENT = { withinMs: 60_000 };
 const seen: unknown[] = [];

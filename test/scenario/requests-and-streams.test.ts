@@ -14,7 +14,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('scenario/requests-and-streams', { timeoutMs: 180_000 });
+const t = suite('scenario/requests-and-streams');
 const PATIENCE = { withinMs: 60_000 };
 const LOCAL = { clientPort: 0, replicas: 1 };
 const INLINE = { use: testPlugin('asking-handler'), stopTimeoutMs: 300, timeoutMs: 180_000, threads: 0 };

@@ -14,7 +14,7 @@ import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temp
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { readVisible } from '../support/topic-progress.ts';
 
-const t = suite('scenario/restore', { timeoutMs: 180_000 });
+const t = suite('scenario/restore');
 
 const runtimes: Runtime[] = [];
 let directory: TemporaryDirectory;

@@ -9,7 +9,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('scenario/selections and growth', { timeoutMs: 120_000 });
+const t = suite('scenario/selections and growth');
 const UNFINISHED = /pipeline resize has not finished the cancel or retry of a selection/;
 const SPARED = /the cancel of a selection spares/;
 const validate = (value: unknown) => (value === 'invalid' ? { issues: [{ message: 'invalid' }] } : { value });

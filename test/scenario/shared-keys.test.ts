@@ -16,7 +16,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('scenario/shared keys', { timeoutMs: 90_000 });
+const t = suite('scenario/shared keys');
 
 const KEYS = range(12, (n) => `k${n}`);
 const PATIENCE = { withinMs: 60_000 };

@@ -232,7 +232,7 @@ t('while the store cannot be saved, the log says why, a stop finishes, and no st
   try {
     await sendAll(app, 'in', 'before');
     const isReported = (line: string): boolean => /cannot update its store of keys.*disk is full/.test(line);
-    await eventually(() => lines.some(isReported), { withinMs: 15_000 });
+    await eventually(() => lines.some(isReported));
     await sendAll(app, 'in', 'during');
     assert.ok(await app.stop());
   } finally {
@@ -302,13 +302,10 @@ t('large delayed events that come due together enter memory only as stateMiB all
   try {
     const again = await restart('burst', { ...options, meanwhile: () => (Date.now = () => now() + 2 * HOUR_MS) });
     let bytesMax = 0;
-    await eventually(
-      () => {
-        bytesMax = Math.max(bytesMax, status()?.storeBytes ?? 0);
-        return status()?.handled === types.length;
-      },
-      { withinMs: 20_000 },
-    );
+    await eventually(() => {
+      bytesMax = Math.max(bytesMax, status()?.storeBytes ?? 0);
+      return status()?.handled === types.length;
+    });
     assert.ok(bytesMax < 2_000_000, `it held ${bytesMax} bytes`);
     assert.equal(await again.stateOf('notes', 'ada'), types);
   } finally {

@@ -16,7 +16,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
-const t = suite('scenario/tasks', { timeoutMs: 120_000 });
+const t = suite('scenario/tasks');
 const PATIENCE = { withinMs: 60_000 };
 const LOCAL = { clientPort: 0, replicas: 1 };
 const runtimes: Runtime[] = [];

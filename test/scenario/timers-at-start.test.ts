@@ -9,7 +9,7 @@ import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
-const t = suite('scenario/timers-at-start', { timeoutMs: 60_000 });
+const t = suite('scenario/timers-at-start');
 const directory = makeTemporaryDirectory('timers-at-start');
 t.after(() => directory.remove());
 

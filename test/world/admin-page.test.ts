@@ -4,7 +4,7 @@ import { assert, suite } from '../support/suite.ts';
 import type { Args, Step } from './contracts.ts';
 import { play } from './play.ts';
 
-const t = suite('world/admin page', { timeoutMs: 300_000 });
+const t = suite('world/admin page');
 
 function step(kind: string, jobs: string, args: Args, afterMs = 10_000): Step {
   const usual = { tenant: 'dee', lagMs: 40, killAfterMs: null, via: 0, waitsForStart: true };

@@ -5,7 +5,7 @@ import type { Story } from './contracts.ts';
 import { expectToPass } from './seeds.ts';
 import { kindOf, storyOf } from './story.ts';
 
-const t = suite('world/few seeds', { timeoutMs: 300_000 });
+const t = suite('world/few seeds');
 
 /** A broker, a backlog and a continuous backup each multiply the cost of a seed. */
 const DEAR = ['move', 'backlog', 'continuous-backup'];

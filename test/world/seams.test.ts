@@ -4,7 +4,7 @@ import { assert, suite } from '../support/suite.ts';
 import type { Step } from './contracts.ts';
 import { play } from './play.ts';
 
-const t = suite('world/seams', { timeoutMs: 300_000 });
+const t = suite('world/seams');
 
 const PLAN = { waitMs: 0, mishap: 'none', rounds: 3, strikes: 'renew', inRound: 1, stepMs: 40, isDeclined: false };
 

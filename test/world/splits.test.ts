@@ -5,7 +5,7 @@ import type { Step } from './contracts.ts';
 import { play } from './play.ts';
 import { CAUSES, POINTS } from './work/splits.ts';
 
-const t = suite('world/splits', { timeoutMs: 300_000 });
+const t = suite('world/splits');
 
 const steps = Object.keys(CAUSES).flatMap((cause) =>
   Object.keys(POINTS).map(

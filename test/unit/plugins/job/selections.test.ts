@@ -5,7 +5,7 @@ import { defineJob, defineWorkflow, type Runs, runsOf } from '../../../../plugin
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
-const t = suite('plugins/job, selections', { timeoutMs: 120_000 });
+const t = suite('plugins/job, selections');
 const HOUR = 3_600_000;
 /** More than two pages of a sweep. */
 const MANY = 300;

@@ -92,7 +92,7 @@ t('a folder that hangs leaves threads for the syncs of the application', async (
   };
   const looking = look();
   try {
-    await eventually(() => looks === 10, { withinMs: 15_000 });
+    await eventually(() => looks === 10);
   } finally {
     resume();
     await Promise.all([looking, ...reads]);

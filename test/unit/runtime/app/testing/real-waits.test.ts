@@ -9,7 +9,7 @@ import { defineJob, defineWorkflow, runsOf, type StepContext } from 'threadkeepe
 import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('testing/real-waits', { timeoutMs: 60_000 });
+const t = suite('testing/real-waits');
 const DAY_MS = 86_400_000;
 const forever = () => new Promise<never>(() => {});
 let topology: TestTopology;

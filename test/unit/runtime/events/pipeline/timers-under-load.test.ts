@@ -6,7 +6,7 @@ import { VirtualClock } from '../../../../../runtime/app/testing/virtual-clock.t
 import { range } from '../../../../support/handler-rig.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('pipeline/timers under load', { timeoutMs: 120_000 });
+const t = suite('pipeline/timers under load');
 
 t('while a backlog of tasks lasts, a timer is late by that backlog, and not until the load ends', async () => {
   const clock = new VirtualClock();

@@ -321,10 +321,10 @@ t('offsets of clients expire a week after the last member; those of this process
   await world.clock.advance(4 * DAY_MS);
   assert.equal(await fetched('clients'), [['t', 0, 5, 0]]);
   await world.clock.advance(DAY_MS + 3600_000);
-  await eventually(async () => (await fetched('clients'))?.length === 0, { withinMs: 5000 });
+  await eventually(async () => (await fetched('clients'))?.length === 0);
   assert.equal(await fetched('late'), [['t', 0, 5, 0]]);
   await world.clock.advance(2 * DAY_MS);
-  await eventually(async () => (await fetched('late'))?.length === 0, { withinMs: 5000 });
+  await eventually(async () => (await fetched('late'))?.length === 0);
   assert.equal(await fetched('mixed'), [['t', 1, 1, 0]]);
   assert.equal(world.lines, []);
 });

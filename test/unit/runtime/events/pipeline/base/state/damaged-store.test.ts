@@ -8,7 +8,7 @@ import {
 import { HandlerRig, type RigOptions } from '../../../../../../support/handler-rig.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
 
-const t = suite('runtime/events/pipeline/base/state/damaged store', { timeoutMs: 60_000 });
+const t = suite('runtime/events/pipeline/base/state/damaged store');
 const MINUTE = 60_000;
 const stores: OrderedStore = Object.getPrototypeOf(memoryStore());
 const { get, keys } = stores;

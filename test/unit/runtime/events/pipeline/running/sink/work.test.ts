@@ -8,7 +8,7 @@ import { range } from '../../../../../../support/handler-rig.ts';
 import { type PathOptions, PathRig } from '../../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
 
-const t = suite('runtime/events/pipeline/running/sink/work', { timeoutMs: 180_000 });
+const t = suite('runtime/events/pipeline/running/sink/work');
 t.after.each(() => PathRig.closeAll());
 const HOUR = 3_600_000;
 
