@@ -44,6 +44,19 @@ t('get does not show a start that was unread on Kafka when its key was erased', 
   assert.is(failure?.message, undefined);
 });
 
+t('one process cancels a job that another has stored for a queue that no worker has', async () => {
+  const report = { pipeline: 'report', waitsForStart: true };
+  const steps: Step[] = [
+    { kind: 'job', afterMs: 8000, args: { ...JOB, ...report, via: 0 } },
+    { kind: 'cancel', afterMs: 2000, args: { ...report, ago: 0, undo: true, via: 1 } },
+  ];
+  const lines: string[] = [];
+  const mix = { site: 'kafka', kinds: ['job'], settings: 1 };
+  const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
+  assert.is(failure?.message, undefined);
+  assert.match(lines.join('\n'), /acknowledged: cancel report/);
+});
+
 for (const site of ['log', 'kafka'])
   t(`on ${site}, a queue that no worker has is listed and emptied`, async () => {
     const report = { pipeline: 'report', via: 0, waitsForStart: true };

@@ -147,7 +147,13 @@ export class PipelineCatalog implements CatalogAccess {
   /** Publishes to a topic that the configuration does not have. @param toLog  publishes to a topic that exists in the event log */
   async publish(topic: string, events: readonly EventInit[], toLog: () => Promise<void>): Promise<void> {
     const isAwaited = await this.#awaited.publish(topic, events);
-    if (!isAwaited) await toLog();
+    try {
+      if (!isAwaited) await toLog();
+    } catch (error) {
+      // Another process may have created the topic for an awaited pipeline. A handle now looks for that in the status.
+      if (error instanceof RangeError) this.#waiting.onPublished(topic, { isAwaited: true });
+      throw error;
+    }
     this.#unread?.onPublished(topic);
     this.#waiting.onPublished(topic, { isAwaited });
   }
