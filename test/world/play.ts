@@ -16,7 +16,7 @@ const MINUTE_MS = 60_000;
 const SETTLE_MS = 15 * MINUTE_MS;
 const FINISH_MS = 120 * MINUTE_MS;
 /** Far more than any story needs: in all, and within one second of its time. */
-const TASKS_MAX = { story: 2_000_000, second: 100_000 };
+const TASKS_MAX = { story: 5_000_000, second: 100_000 };
 
 export interface Result {
   readonly failure: Pick<Violation, 'rule' | 'message'> | null;

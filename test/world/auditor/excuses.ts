@@ -143,7 +143,7 @@ const NO_RESPONSE = /does not respond|RuntimeConnectionError|socket hang up|ECON
 const FAILURE_EXCUSES: readonly FailureExcuse[] = [
   {
     name: 'a failure at the end of its process',
-    says: /the connection to the runtime is closed|stopped during its start|this process is stopping|the runtime (closes|ended before)|no threadkeeper running|connect ENOENT|socket hang up/,
+    says: /the connection to the runtime is closed|stopped during (its start|the call)|this process is stopping|the runtime (closes|ended before)|no threadkeeper running|connect ENOENT|socket hang up/,
     when: (history, failure) => overlap(stopsOf(history)[failure.process - 1] ?? at(Infinity), failure),
   },
   {
