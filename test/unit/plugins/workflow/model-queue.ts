@@ -134,12 +134,15 @@ export async function play(world: World, seed: number, moves: number): Promise<v
       await game.rest();
     }
   } catch (error) {
-    throw Object.assign(unchecked<Error>(error), { message: `${game.story.join('\n')}\n${String(error)}` });
+    // The cause and the last moves come first, because a summary shows only the first lines.
+    const { details = '' } = unchecked<{ details?: string }>(error);
+    const story = game.story.toReversed().join('\n');
+    throw new Error(`SEED=${seed}: ${error}\n${details}\nThe moves, newest first:\n${story}`, { cause: error });
   }
 }
 
 class Game {
-  readonly story: string[];
+  readonly story: string[] = [];
   readonly #world: World;
   readonly #model = new Model();
   readonly #random: () => number;
@@ -150,7 +153,6 @@ class Game {
   constructor(world: World, seed: number) {
     this.#world = world;
     this.#random = seededChance(seed);
-    this.story = [`SEED=${seed}`];
   }
 
   pick<Item>(items: readonly Item[]): Item {
@@ -183,13 +185,15 @@ class Game {
     const world = this.#world;
     const isOrderly = world.stop !== undefined && count % 2 === 0;
     this.story.push(isOrderly ? 'stop' : 'kill');
+    const ending = isOrderly ? [...world.calls.running.keys()] : [];
     const endAll = (): void => {
-      for (const key of [...world.calls.running.keys()]) this.#end(key, true);
+      for (const key of ending) this.#end(key, true);
     };
     await (isOrderly ? world.stop?.(endAll) : world.kill());
     this.#model.wake(world.nowMs());
     this.#model.restart();
-    await this.#compareReads();
+    // A stop only stores their outcomes, so they show as running until the next worker has handled those. `rest` compares them.
+    await this.#compareReads({ except: ending });
   }
 
   async #start(key: string): Promise<void> {
@@ -239,10 +243,10 @@ class Game {
     await world.rest(check, onDue);
   }
 
-  async #compareReads(isAtRest = false): Promise<void> {
+  async #compareReads({ isAtRest = false, except = [] as readonly string[] } = {}): Promise<void> {
     const [model, { jobs }] = [this.#model, this.#world];
     model.wake(this.#world.nowMs());
-    for (const key of [...KEYS, this.#newestKey]) {
+    for (const key of [...KEYS, this.#newestKey].filter((one) => !except.includes(one))) {
       const job = model.jobs.get(key);
       const run = await jobs.get(key);
       const result = await jobs.result(key, { timeoutMs: 0 }).catch(({ reason, name }) => reason ?? name);
@@ -275,7 +279,7 @@ class Game {
       const wanted = selected((job) => job.phase === phase).filter((one) => !one.startsWith('bulk/'));
       assert.equal([...(await listed({ phase, prefix: 'a/' })), ...(await listed({ phase, prefix: 'b/' }))], wanted);
     }
-    await this.#compareReads(true);
+    await this.#compareReads({ isAtRest: true });
     model.aborting.clear();
   }
 }
