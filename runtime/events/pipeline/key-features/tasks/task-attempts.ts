@@ -416,9 +416,13 @@ export class TaskAttempts {
     else this.#end(attempt, { type: 'interrupted' });
   }
 
-  /** The call may have returned while its abort was on the way. The abort counts. */
+  /**
+   * The call may have returned before its abort arrived. A cancel or a revocation still counts. An interruption does not, because it
+   * would only repeat finished work.
+   */
   #end(attempt: Attempt | undefined, given: AttemptEnd, notes?: CallNotes, lingersMs?: number): void {
     if (attempt === undefined) return;
+    if (attempt.abortedBy === 'interrupted' && given.type === 'returned') attempt.abortedBy = null;
     const isExcused = attempt.hasWaitedForDisk && given.type === 'failed' && given.failure.isTimeout;
     const end: AttemptEnd = isExcused ? { type: 'interrupted' } : given;
     const { queue, seams, onFree } = this.#options;

@@ -4,6 +4,7 @@ import type { Clock, TaskHandler } from '../../../../../../../core/hooks/steps.t
 import type { TaskContext, TaskOutcome, TaskSettings } from '../../../../../../../core/hooks/tasks.ts';
 import { type PathOptions, PathRig } from '../../../../../../support/path-rig.ts';
 import { assert, suite } from '../../../../../../support/suite.ts';
+import { withVirtualDeadlines } from '../../../../../../support/virtual-deadlines.ts';
 
 const t = suite('runtime/events/pipeline/tasks');
 const NEVER = new AbortController().signal;
@@ -349,6 +350,23 @@ t('a stop, a reload and a rebalance interrupt a task without costing an attempt'
   await clock.advance(1000);
   assert.equal([await stateOf('a'), starts], [['job: done'], Array(16).fill('a/job#1')]);
   assert.ok(!rig.lines.join().includes('alone'));
+});
+
+t('a task that has returned keeps its result if a stop comes before its last write is stored', async () => {
+  const run: Run = async (context) => {
+    await slow(context);
+    void context.checkpoint('last');
+    return 'done';
+  };
+  const { rig, clock, send, stateOf, starts } = await withTasks(run, { settings: { stopTimeoutMs: 0 } });
+  await send('a', { job: {} });
+  const isInterrupted = (): boolean => rig.lines.some((line) => line.includes('are interrupted'));
+  rig.znodes.interfere(() => (isInterrupted() ? 'none' : 'request lost'));
+  await clock.advance(1000);
+  await withVirtualDeadlines(clock, async () => void (await rig.during(rig.pipelines.stop())));
+  await rig.restart();
+  await clock.advance(5000);
+  assert.equal([isInterrupted(), await stateOf('a'), starts], [true, ['job: done'], ['a/job#1']]);
 });
 
 t('a task waits while its handler declares no tasks, and status says so', async () => {
