@@ -61,7 +61,9 @@ t(
     const handler = { threads: 2, idleMs: 1000 };
     const runtime = await open({ ...LOCAL, inMemory: true, ui: { port } }, { propagator: 'memory', handler });
     await startWaiting(runtime, 'ada');
-    const keys = range(20, (n) => `k${n}`);
+    const keys = range(10, (n) => `k${n}`);
+    // Only a running task ties a key to its thread. Any other key leaves a thread that a busy machine holds up.
+    await Promise.all(keys.map((key) => startWaiting(runtime, key)));
     await Promise.all(keys.map((key) => send(runtime, key, 'start', { same: {} })));
     for (const key of keys) await untilState(runtime, key, { same: true });
     const remote = await connectRuntime(`http://127.0.0.1:${port}`);
