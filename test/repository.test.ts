@@ -15,7 +15,7 @@ import {
   sourceOfCompiled,
 } from './support/source-graph.ts';
 import { assert, suite } from './support/suite.ts';
-import { findTestFiles, ON_REQUEST, SLOW_FILES, SOAK } from './support/test-files.ts';
+import { findTestFiles, ON_REQUEST, RELEASE, SLOW_FILES, SOAK } from './support/test-files.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const files = listProjectFiles(root);
@@ -261,7 +261,7 @@ repository('errors are told apart by their codes, and not by their messages', ()
 });
 
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {
-  const run = [...findTestFiles(root, []), ...findTestFiles(root, [...ON_REQUEST, ...SLOW_FILES, SOAK])].map(
+  const run = [...findTestFiles(root, []), ...findTestFiles(root, [...ON_REQUEST, ...SLOW_FILES, RELEASE, SOAK])].map(
     ({ name }) => `test/${name}`,
   );
   const looksLikeTest = files.filter((path) => /[.-](test|spec)\.[cm]?[jt]sx?$/.test(path));

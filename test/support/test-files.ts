@@ -2,7 +2,7 @@
  * Finds the test files of a run: each test/…/*.test.ts with the compiled file that stands for it under dist/. Sources lead:
  * an output without a source is left over from another branch and never runs; a source without an output is a failure.
  *
- * `npm test` is everything but the folders of `ON_REQUEST` and the files of `SLOW`, which are for `npm run test:rest` and .ci/run, and `SOAK`.
+ * `npm test` is everything but the folders of `ON_REQUEST` and the files of `SLOW`, which are for `npm run test:rest` and .ci/run, `RELEASE` and `SOAK`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
@@ -15,6 +15,8 @@ export const ON_REQUEST = ['faults/', 'install/', 'interop/', 'page/', 'programs
 export const SLOW_FILES = SLOW.map((name) => `${name}.test.ts`);
 /** Long tests that `npm run soak -- interop` runs, and CI does not. */
 export const SOAK = 'soak/';
+/** Tests that need the git history. `npm run test:release` runs them. */
+export const RELEASE = 'release/';
 /** A test that hangs is ended by its suite; this is for a file whose event loop does. */
 const DEFAULT_TIMEOUT_MS = 600_000;
 /**
@@ -109,7 +111,7 @@ export function findTestFiles(root: string, filters: readonly string[]): TestFil
     if (!name.endsWith('.test.ts')) continue;
     const wanted =
       filters.length === 0
-        ? ![...ON_REQUEST, SOAK, ...SLOW_FILES].some((start) => name.startsWith(start))
+        ? ![...ON_REQUEST, SOAK, RELEASE, ...SLOW_FILES].some((start) => name.startsWith(start))
         : filters.some((part) => name.includes(part));
     if (!wanted) continue;
     const compiled = join(root, 'dist', 'test', name.replace(/\.ts$/, '.js'));

@@ -1,16 +1,16 @@
-/** The app of last-release.test.ts, on any build. As a program, `last-release-app.js ROOT PORT` is its worker. */
+/** The app of mixed-processes.test.ts, on any build. As a program, `mixed-app.js ROOT PORT` is its worker. */
 
-import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { handlersOf } from '../faults/upgraded-jobs.ts';
 import { workflowsOf } from '../faults/upgraded-runs.ts';
+import { entryFile } from '../support/releases.ts';
 
 /** @param root  a built checkout */
 export async function appOf(root: string, options: import('../../runtime/app/index.ts').AppOptions) {
-  const load = (folder: string) => import(pathToFileURL(join(root, 'dist', folder, 'index.js')).href);
-  const { defineApp }: typeof import('../../runtime/app/index.ts') = await load('runtime/app');
-  const hooks: typeof import('../../core/hooks/index.ts') = await load('core/hooks');
-  const workflow: typeof import('../../plugins/workflow/index.ts') = await load('plugins/workflow');
+  const load = (entry: string) => import(pathToFileURL(entryFile(root, entry)).href);
+  const { defineApp }: typeof import('../../runtime/app/index.ts') = await load('.');
+  const hooks: typeof import('../../core/hooks/index.ts') = await load('./plugin');
+  const workflow: typeof import('../../plugins/workflow/index.ts') = await load('./workflow');
   const { job } = handlersOf(workflow, hooks.defineTopic, { isUpgraded: false, calls: [] });
   const [flow = job] = workflowsOf(workflow, hooks, { isUpgraded: true, calls: [] });
   const app = defineApp({ handlers: [job, flow], connectTimeoutMs: 120_000, ...options });

@@ -1,38 +1,23 @@
 // timeout: 1200s
-/**
- * A web process of the last release with this worker, and the reverse. It builds that release from the repository's history, unless
- * `LAST_RELEASE` names a built checkout. faults/jobs-upgrade and faults/workflows-upgrade open that release's data.
- */
+/** A web process of the last release with this worker, and the reverse. */
 
-import { execFileSync } from 'node:child_process';
-import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
-import { appOf } from './last-release-app.ts';
+import { appOf } from './mixed-app.ts';
 
-const t = suite('soak/last-release', { timeoutMs: 400_000 });
-const COMMIT = '8b0faf1a';
-const main = join(import.meta.dirname, 'last-release-app.js');
-const checkout = makeTemporaryDirectory('last-release');
-const ROOTS = { new: join(import.meta.dirname, '../../..'), old: process.env.LAST_RELEASE ?? checkout.path };
+const t = suite('release/mixed-processes', { timeoutMs: 400_000 });
+const main = join(import.meta.dirname, 'mixed-app.js');
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease() };
 
 type Web = Awaited<ReturnType<typeof appOf>>;
 const cleanUps: (() => unknown)[] = [];
 
-t.before(() => {
-  if (ROOTS.old !== checkout.path) return;
-  const parts = ['core', 'runtime', 'plugins', 'package.json', 'tsconfig.json'];
-  const input = execFileSync('git', ['archive', COMMIT, ...parts], { cwd: ROOTS.new, maxBuffer: 1 << 28 });
-  execFileSync('tar', ['-x'], { cwd: ROOTS.old, input });
-  symlinkSync(join(ROOTS.new, 'node_modules'), join(ROOTS.old, 'node_modules'));
-  execFileSync('npm', ['run', '--silent', 'build', '--', '--noCheck'], { cwd: ROOTS.old });
-});
-t.after(() => checkout.remove());
 t.after.each(async () => {
   for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
 });

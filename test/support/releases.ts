@@ -1,0 +1,96 @@
+/** Earlier releases, built from the git history, and the public files of any build. Only the tests in test/release need the history. */
+
+import { execFile, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { makeOnce } from './made-once.ts';
+
+export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
+/** A commit, or the folder of a built checkout. */
+export const LAST_RELEASE = process.env.LAST_RELEASE ?? '167dc9f3';
+
+const BUILDS = join(THIS_CHECKOUT, 'dist/releases');
+const run = promisify(execFile);
+
+export type ExportTarget = string | { readonly [condition: string]: ExportTarget };
+
+export interface Manifest {
+  readonly bin: Readonly<Record<string, string>>;
+  readonly exports: Readonly<Record<string, ExportTarget>>;
+  readonly files: readonly string[];
+  readonly dependencies?: Readonly<Record<string, string>>;
+  readonly devDependencies?: Readonly<Record<string, string>>;
+}
+
+export function manifestOf(root: string): Manifest {
+  return JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+}
+
+/** The file that an `import` of an entry point loads. `entry` is a key of `exports`, such as `./workflow`. */
+export function entryFile(root: string, entry: string): string {
+  let target = manifestOf(root).exports[entry];
+  while (typeof target === 'object') target = target.default;
+  if (target === undefined) throw new Error(`the package in ${root} does not export ${entry}`);
+  return join(root, target);
+}
+
+/** The program behind a command of `bin`. */
+export function commandFile(root: string, command = 'threadkeeper'): string {
+  const target = manifestOf(root).bin[command];
+  if (target === undefined) throw new Error(`the package in ${root} has no command ${command}`);
+  return join(root, target);
+}
+
+/** False for a commit that this copy lacks, as in a shallow clone. */
+export function isAvailable(release: string): boolean {
+  return isCheckout(release) || hashOf(release) !== null;
+}
+
+/** The folder of a built release, with its tests. A commit is built once, into dist/releases. Do not write there. */
+export async function builtRelease(release = LAST_RELEASE): Promise<string> {
+  if (isCheckout(release)) return resolve(release);
+  const hash = hashOf(release);
+  if (hash === null) throw new Error(`${release} is neither a checkout nor a commit in this copy's history`);
+  const root = join(BUILDS, hash);
+  const marker = join(root, '.built');
+  mkdirSync(BUILDS, { recursive: true });
+  await makeOnce(
+    root,
+    () => existsSync(marker) && existsSync(join(root, 'node_modules')),
+    async () => {
+      await build(hash, root);
+      writeFileSync(marker, '');
+    },
+  );
+  return root;
+}
+
+function isCheckout(release: string): boolean {
+  return existsSync(join(release, 'package.json'));
+}
+
+function hashOf(commit: string): string | null {
+  const args = ['rev-parse', '--verify', '--quiet', `${commit}^{commit}`];
+  const { status, stdout } = spawnSync('git', args, { cwd: THIS_CHECKOUT, encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : null;
+}
+
+async function build(hash: string, root: string): Promise<void> {
+  rmSync(root, { recursive: true, force: true });
+  mkdirSync(root);
+  const archive = `${root}.tar`;
+  await run('git', ['archive', '--output', archive, hash], { cwd: THIS_CHECKOUT });
+  await run('tar', ['-xf', archive], { cwd: root });
+  rmSync(archive);
+  if (hasOurDependencies(root)) symlinkSync(join(THIS_CHECKOUT, 'node_modules'), join(root, 'node_modules'));
+  else await run('npm', ['ci', '--include=dev', '--ignore-scripts', '--prefer-offline'], { cwd: root });
+  // An outer `npm run --ignore-scripts` would turn off the build's own `postbuild`.
+  await run('npm', ['run', '--silent', '--ignore-scripts=false', 'build', '--', '--noCheck'], { cwd: root });
+}
+
+function hasOurDependencies(root: string): boolean {
+  const versionsOf = ({ dependencies, devDependencies }: Manifest) => ({ ...dependencies, ...devDependencies });
+  const ours = versionsOf(manifestOf(THIS_CHECKOUT));
+  return Object.entries(versionsOf(manifestOf(root))).every(([name, version]) => ours[name] === version);
+}
