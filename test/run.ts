@@ -1,37 +1,39 @@
 /**
- * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--on NODE=PART,PART …] [part of a path …]`.
+ * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--shake SEED] [--on NODE=PART,PART …] [part of a path …]`.
  *
  * Runs a few processes at a time, prints a line for each file and the whole output of those that failed, and closes with
  * `N passed, N failed, N skipped`. Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no
  * file has fails the run, and so does a run in which no test passed. `--slow` adds the files of support/slow-tests.ts.
  * `--on` adds the files of these parts once more, on the Node.js whose program it names.
+ * `--shake` changes the timing of disks and threads (support/shake-preload.cts).
  */
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { summarizeFailures } from './support/failure-summary.ts';
+import { fetchPackages } from './support/packages.ts';
+import { shakingVariables } from './support/shake.ts';
 import { findTestFiles, groupFiles, SLOW_FILES, type TestFile } from './support/test-files.ts';
 import { type FileResult, killRunning, runTestFiles } from './support/test-process.ts';
 
 /** Tests wait for timers, disks and other processes: with two a core, a tenth of the processor is idle. Three slow each other down. */
 const JOBS_A_CORE = 2.5;
 const JOBS_MAX = 8;
-/** What the summary shows of each failed file. */
-const SUMMARY_LINES = 25;
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const { values, positionals: filters } = parseArgs({
   allowPositionals: true,
   options: {
     slow: { type: 'boolean', default: false },
+    shake: { type: 'string' },
     on: { type: 'string', multiple: true, default: [] },
     jobs: { type: 'string', default: String(Math.min(JOBS_MAX, Math.ceil(JOBS_A_CORE * availableParallelism()))) },
   },
 });
 const jobs = Number(values.jobs);
-if (!Number.isInteger(jobs) || jobs < 1) {
-  console.error(`--jobs takes a count from 1, not "${values.jobs}"`);
-  process.exit(2);
-}
+if (!Number.isInteger(jobs) || jobs < 1) refuse(`--jobs takes a count from 1, not "${values.jobs}"`);
+const { shake } = values;
+if (shake !== undefined && !/^\d+$/.test(shake)) refuse(`--shake takes a seed, such as 1, not "${shake}"`);
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
@@ -54,8 +56,12 @@ const results: FileResult[] = [];
 function findKnown(parts: readonly string[]): readonly TestFile[] {
   const found = findTestFiles(root, parts);
   const unknown = parts.filter((part) => !found.some(({ name }) => name.includes(part)));
-  if (unknown.length === 0) return found;
-  console.error(`no test file has a path with ${unknown.join(' or ')}`);
+  if (unknown.length > 0) refuse(`no test file has a path with ${unknown.join(' or ')}`);
+  return found;
+}
+
+function refuse(message: string): never {
+  console.error(message);
   process.exit(2);
 }
 
@@ -92,20 +98,17 @@ function quote(text: string): string {
 
 /** The failures once more, in short and with the command that repeats them: many logs keep their end only. */
 function summarize({ file, output, problems }: FileResult): string {
-  // In a diff, uvu marks equal lines with dots. They would push the differences out of the summary.
-  const lines = output.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('··'));
-  const first = lines.findIndex((line) => /^ *(FAIL|PROBLEM) /.test(line));
-  const shown = first < 0 ? lines.slice(-SUMMARY_LINES) : lines.slice(first, first + SUMMARY_LINES);
-  // A test that runs another test runner quotes all of its output, and the cause comes late.
-  const inner = lines.findIndex((line) => /^ *(not ok|✖ failing tests)/.test(line));
-  if (first >= 0 && inner > first)
-    shown.push(...lines.slice(Math.max(inner, first + SUMMARY_LINES), inner + SUMMARY_LINES));
-  return [
-    `\nFAILED: ${file.name}; to repeat it: ${file.node ?? 'node'} dist/test/run.js ${file.name}`,
-    quote([...shown, ...problems].join('\n')),
-  ].join('\n');
+  const seeds = ['SEED', 'SEEDS'].filter((name) => name in process.env).map((name) => `${name}=${process.env[name]}`);
+  const flags = shake === undefined ? [] : ['--shake', shake];
+  const command = [...seeds, file.node ?? 'node', 'dist/test/run.js', ...flags, file.name].join(' ');
+  return `\nFAILED: ${file.name}\n${quote([...summarizeFailures(output), ...problems].join('\n'))}\nto repeat it: ${command}`;
 }
 
+for (const { name } of files)
+  await fetchPackages(name).catch((error) =>
+    refuse(`could not fetch the packages of ${name}, so no test ran: ${error}`),
+  );
+if (shake !== undefined) Object.assign(process.env, shakingVariables(shake));
 await Promise.all(Array.from({ length: jobs }, work));
 const sum = (key: 'passed' | 'failed' | 'processorSeconds') =>
   results.reduce((total, result) => total + result[key], 0);

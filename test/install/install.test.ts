@@ -12,6 +12,7 @@ import { promisify } from 'node:util';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { statusOf } from '../support/http-status.ts';
+import { ADD_COMMANDS, newUserEnvironment } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -23,9 +24,6 @@ const place = makeTemporaryDirectory('install');
 const clone = join(place.path, 'clone');
 const project = join(place.path, 'project');
 const installed = join(project, 'node_modules/threadkeeper');
-
-/** A download that stalls is repeated after a minute, not after five. */
-const INSTALLING = ['--no-audit', '--no-fund', '--prefer-offline', '--fetch-timeout=60000'];
 
 /** Uses something of each door, with types that a user would write. */
 const PROGRAM = `
@@ -51,10 +49,7 @@ start({ config: { ensembel: {} } });
 `;
 
 async function run(command: string, args: readonly string[], cwd: string): Promise<string> {
-  // Nothing of the npm that runs the tests may reach the npm of the new user.
-  const env = Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^npm_(?!config_registry)/i.test(name)),
-  );
+  const env = newUserEnvironment();
   const { stdout } = await promisify(execFile)(command, args, { cwd, env, maxBuffer: 16 * 1024 * 1024 });
   return stdout;
 }
@@ -64,7 +59,8 @@ t.before(async () => {
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
   // Without its history: npm clones it two more times.
   await run('git', ['clone', '--quiet', '--depth', '1', pathToFileURL(ROOT).href, clone], place.path);
-  await run('npm', ['install', ...INSTALLING, `git+${pathToFileURL(clone).href}`], project);
+  const [npm, ...adding] = ADD_COMMANDS.npm;
+  await run(npm, [...adding, `git+${pathToFileURL(clone).href}`], project);
 });
 t.after(() => place.remove());
 

@@ -5,14 +5,10 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { STORE_FILE } from '../../runtime/events/store/sqlite-engine.ts';
 import { makeShop } from '../support/installed-shop.ts';
+import { ADD_COMMANDS } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('install/store engine', { timeoutMs: 600_000 });
-
-const MANAGERS = {
-  npm: ['npm', 'install', '--no-audit', '--no-fund'],
-  pnpm: ['npx', '--yes', '--prefer-offline', 'pnpm@10.34.10', 'add'],
-} as const;
 
 const PROGRAM = `
 const { start } = require('threadkeeper');
@@ -27,14 +23,14 @@ start({ config: { ensemble: { clientPort: 0, replicas: 1, dataDir: 'data' }, pip
 });
 `;
 
-for (const [manager, [command, ...args]] of Object.entries(MANAGERS)) {
+for (const [manager, [command, ...args]] of Object.entries(ADD_COMMANDS)) {
   t(`after ${manager} with --ignore-scripts, state is in the store on disk, and verify checks it`, async () => {
     const { project, pack, run, remove } = makeShop();
     try {
       await pack();
       writeFileSync(join(project, 'package.json'), '{ "private": true }');
       writeFileSync(join(project, 'count.cjs'), PROGRAM);
-      await run(command, ...args, '--ignore-scripts', '--prefer-offline', '../threadkeeper.tgz');
+      await run(command, ...args, '--ignore-scripts', '../threadkeeper.tgz');
       for (const visit of [1, 2]) assert.match(await run(process.execPath, 'count.cjs'), `visit ${visit}\n`);
       const file = join(project, 'data/stores/visits', STORE_FILE);
       assert.ok(existsSync(file) && readFileSync(file, 'latin1').includes('ada-lovelace'));

@@ -17,13 +17,13 @@ import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { IS_LONG_RUN } from '../support/long-run.ts';
 import { makeOnce } from '../support/made-once.ts';
+import { ADD_COMMANDS, PM2 } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('interop/pm2', { timeoutMs: 900_000 });
 const run = promisify(execFile);
 const ROOT = resolve(import.meta.dirname, '../../..');
-const PM2 = 'pm2@7.0.4';
 const INSTALLED = join(ROOT, 'node_modules/.cache', PM2);
 const ROUNDS = IS_LONG_RUN ? 10 : 1;
 const CALLERS = 4;
@@ -119,7 +119,8 @@ t.before(async () => {
   mkdirSync(INSTALLED, { recursive: true });
   const done = join(INSTALLED, 'done');
   const install = async (): Promise<void> => {
-    await run('npm', ['install', '--prefix', INSTALLED, '--ignore-scripts', '--no-audit', '--no-fund', PM2]);
+    const [npm, ...adding] = ADD_COMMANDS.npm;
+    await run(npm, [...adding, '--prefix', INSTALLED, '--ignore-scripts', PM2]);
     writeFileSync(done, '');
   };
   await makeOnce(done, () => existsSync(done), install);

@@ -5,6 +5,7 @@ import { startApacheKafka } from '../support/apache-kafka.ts';
 import { startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { eventually } from '../support/eventually.ts';
 import { COMPILED, checkService, makeService } from '../support/notary-service.ts';
+import { KAFKA_CLIENT } from '../support/packages.ts';
 import { suite } from '../support/suite.ts';
 
 const t = suite('interop/service', { timeoutMs: 500_000 });
@@ -18,7 +19,7 @@ t.after(async () => {
 
 t('two processes share its settings, jobs, lock and leadership, and one outlives the other', async () => {
   await install();
-  await add(`@platformatic/kafka@${process.versions.node.startsWith('20.') ? 1 : 2}`);
+  await add(KAFKA_CLIENT);
   await run('npm', 'run', 'build');
   const zookeeper = await startApacheZooKeeper();
   servers.push(zookeeper);

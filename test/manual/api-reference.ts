@@ -8,11 +8,11 @@ import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { TYPEDOC } from '../support/packages.ts';
 import { withIntroduction } from './api-introductions.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const TOOL = join(ROOT, 'dist/typedoc');
-const PACKAGES = ['typedoc@0.28.20', 'typedoc-plugin-markdown@4.14.1', 'typescript@5.9.3'];
 const run = promisify(execFile);
 
 export const API_DIRECTORY = join(ROOT, 'docs/api');
@@ -125,10 +125,10 @@ export function readPages(directory: string): ReadonlyMap<string, string> {
 }
 
 async function install(): Promise<void> {
-  const marker = join(TOOL, PACKAGES.join('+'));
+  const marker = join(TOOL, TYPEDOC.join('+'));
   if (existsSync(marker)) return;
   mkdirSync(TOOL, { recursive: true });
   const flags = ['--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error'];
-  await run('npm', ['install', ...flags, '--prefix', TOOL, ...PACKAGES]);
+  await run('npm', ['install', ...flags, '--prefix', TOOL, ...TYPEDOC]);
   writeFileSync(marker, '');
 }

@@ -8,6 +8,7 @@ import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { TEST_RUNNERS } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -15,7 +16,6 @@ const t = suite('soak/test runners');
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const MAIN = resolve(ROOT, 'dist/runtime/app/cli/main.js');
-const RUNNERS = ['vitest@3', 'jest@30', 'tsx@4', 'ts-jest@29', 'typescript@5'];
 const RUN_MS_MAX = 120_000;
 /** Their own limits for a test are too short for a busy machine. */
 const PATIENCE = ['--testTimeout', '60000'];
@@ -24,7 +24,7 @@ const project = makeTemporaryDirectory('runners');
 t.before(async () => {
   cpSync(resolve(ROOT, 'examples/testing'), project.path, { recursive: true });
   writeFileSync(resolve(project.path, 'package.json'), JSON.stringify({ name: 'a-user', private: true }));
-  await run('npm', ['install', '--no-audit', '--no-fund', '--loglevel=error', '--prefer-offline', ...RUNNERS]);
+  await run('npm', ['install', '--no-audit', '--no-fund', '--loglevel=error', '--prefer-offline', ...TEST_RUNNERS]);
   installUs();
 });
 t.after(() => project.remove());

@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from './eventually.ts';
+import { ADD_COMMANDS, newUserEnvironment } from './packages.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
@@ -15,10 +16,7 @@ const ROOT = resolve(import.meta.dirname, '../../..');
 export function makeShop(example = 'shop') {
   const place = makeTemporaryDirectory('shop');
   const project = join(place.path, example);
-  /** Nothing of the npm that runs the tests may reach the npm of the new user. */
-  const env = Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^npm_(?!config_registry)/i.test(name)),
-  );
+  const env = newUserEnvironment();
   const children = new Set<ChildProcess>();
 
   async function run(command: string, ...args: readonly string[]): Promise<string> {
@@ -28,8 +26,7 @@ export function makeShop(example = 'shop') {
     return stdout;
   }
 
-  const add = (name: string) =>
-    run('npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', '--fetch-timeout=60000', name);
+  const add = (name: string) => run(...ADD_COMMANDS.npm, name);
 
   /** Copies the project, and packs this build as `../threadkeeper.tgz`. */
   async function pack(): Promise<void> {

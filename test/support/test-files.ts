@@ -78,8 +78,6 @@ export const LONGEST: readonly string[] = [
 ];
 /** How many files of a folder run in one process: loading and compiling the code, and starting threads, costs more than most tests. */
 const SHARING = { 'scenario/': 8, 'programs/': 4, 'unit/': 30 };
-/** They install packages. */
-const USING_REGISTRY = ['install/agent', 'install/install', 'soak/test-runners'];
 
 /** Files that ask for the same server of Apache run in turn, in one process that starts it once (`shared…` in support/apache-….ts). */
 export const ONE_SERVER: readonly (readonly string[])[] = [
@@ -151,10 +149,6 @@ export function groupFiles(files: readonly TestFile[]): TestFile[][] {
     }
   }
   return groups;
-}
-
-export function usesRegistry(file: TestFile): boolean {
-  return USING_REGISTRY.includes(plainName(file));
 }
 
 function serverOf(file: TestFile): readonly string[] | undefined {

@@ -10,8 +10,9 @@ import { dirname } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { INSTALLS } from './packages.ts';
 import { toSourcePlaces } from './source-places.ts';
-import { type TestFile, usesRegistry } from './test-files.ts';
+import type { TestFile } from './test-files.ts';
 
 export interface FileResult {
   readonly file: TestFile;
@@ -99,7 +100,7 @@ class TestProcess {
         NO_COLOR: '1',
         FORCE_COLOR: undefined,
         // Node.js reads them at every start, which takes twice as long as the rest of it.
-        ...(usesRegistry(file) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
+        ...(file.name in INSTALLS ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
       },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
